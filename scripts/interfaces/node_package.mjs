@@ -103,11 +103,13 @@ function listExport(entry, exported) {
     lines.add(`${place.at} > (is a value)`);
     listType(place, checker.getTypeOfSymbol(symbol));
   }
-  if (isClass(symbol)) {
-    listMembers(below(place, "instance"), checker.getDeclaredTypeOfSymbol(symbol));
+  // A constant and a type with one name can stand for a class, as `Recorder` does.
+  const declared = symbol.flags & SymbolFlags.Type ? checker.getDeclaredTypeOfSymbol(symbol) : undefined;
+  if (declared !== undefined && isClass(declared.getSymbol())) {
+    listMembers(below(place, "instance"), declared);
     lines.add(`${place.at} > instance`);
-  } else if (symbol.flags & SymbolFlags.Type) {
-    listNames(place.at, checker.getDeclaredTypeOfSymbol(symbol));
+  } else if (declared !== undefined) {
+    listNames(place.at, declared);
   }
 }
 

@@ -94,6 +94,11 @@ export function isPool(connection) {
     const hasAll = (...names) => names.every((name) => name in Object(connection));
     return hasAll("totalCount", "connect") || hasAll("unsafe", "begin", "end") || hasAll("$queryRawUnsafe", "$connect");
 }
+/** Whether it has a method that runs statements in any of the drivers. */
+export function isConnection(value) {
+    const methods = ["$queryRawUnsafe", "unsafe", "query", "execute", "withoutPlugins", "raw"];
+    return methods.some((method) => has(value, method));
+}
 export function isPrisma(connection) {
     return has(connection, "$queryRawUnsafe");
 }

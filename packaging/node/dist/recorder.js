@@ -1,13 +1,23 @@
 /** One method for each SQL function. The functions judge the arguments; the methods only name and cast them. */
+import { isConnection } from "./drivers.js";
 import { mailCall } from "./mail.js";
 import { outsideBatch } from "./prisma-batch.js";
-import { keyInEnvironment, SealError } from "./seal.js";
+import { isClearMailMeant, keyInEnvironment, SealError } from "./seal.js";
 import { record, rowsCall, run, valueCall } from "./sql.js";
 /**
  * The name of a method that only the transport for nodemailer calls. It is global, because an application may load the
  * recorder with `require` and the transport with `import`.
  */
 export const SEND_COMPOSED = Symbol.for("postrider.sendComposed");
+/** The name of a property for the hooks of better-auth. It is global for the same reason. */
+export const HAS_CONNECTION = Symbol.for("postrider.hasConnection");
+/** Stands in for the connection of `new Recorder()`. */
+const NO_CONNECTION = {
+    async query() {
+        throw new TypeError("No statement was run, because this recorder has no connection. Use recorder.on(transaction), " +
+            "or recorder.on(pool) for a message that commits by itself.");
+    },
+};
 /**
  * Records on the connection that it is given, and never commits. A call that the database refuses has recorded nothing
  * and leaves the transaction usable. Its error has `code`, `detail` and `hint`.
@@ -15,11 +25,20 @@ export const SEND_COMPOSED = Symbol.for("postrider.sendComposed");
 export class Recorder {
     #connection;
     #sealKey;
-    constructor(connection, options = {}) {
-        this.#connection = connection;
-        this.#sealKey = options.sealKey;
+    constructor(first, options) {
+        if (options === undefined && isOptions(first)) {
+            this.#connection = NO_CONNECTION;
+            this.#sealKey = first?.sealKey;
+        }
+        else {
+            this.#connection = first;
+            this.#sealKey = options?.sealKey;
+        }
     }
-    /** A recorder with the same key whose deliveries commit with this transaction. */
+    get [HAS_CONNECTION]() {
+        return this.#connection !== NO_CONNECTION;
+    }
+    /** A recorder with the same key whose deliveries commit with this transaction. On a pool, each commits by itself. */
     on(transaction) {
         return new Recorder(transaction, { sealKey: this.#sealKey });
     }
@@ -100,7 +119,7 @@ export class Recorder {
             channels: ["text[]", person.channels],
         }));
     }
-    /** Creates or replaces the copy of an account, and returns whether anything changed. */
+    /** Creates or changes the copy of an account, and returns whether anything changed. */
     putAccount(account) {
         return this.#value("put_account", () => ({
             id: ["text", account.id ?? null],
@@ -152,7 +171,7 @@ export class Recorder {
     }
     #key() {
         const key = this.#sealKey ?? keyInEnvironment();
-        if (key === undefined) {
+        if (key === undefined && !isClearMailMeant()) {
             throw new SealError("The mail was not recorded, because the recorder has no key to seal it. " +
                 "Set POSTRIDER_SEAL_KEY, give it a sealKey, or pass seal: false for a mail without secrets.");
         }
@@ -165,4 +184,8 @@ export class Recorder {
     #record(call) {
         return outsideBatch(this.#connection, async (connection) => record(connection, call()));
     }
+}
+/** Anything else counts as a connection, so that a wrong one gets its own error. */
+function isOptions(value) {
+    return !isConnection(value) && Object.keys(value ?? {}).every((name) => name === "sealKey");
 }

@@ -5,6 +5,8 @@ import { shown, switches } from "./shown.js";
 const VERSION = 1;
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
+/** In place of a key, this word says that mail is to be stored in clear. */
+const NO_KEY = "none";
 const MAKE_ONE = "Create a key with `postrider keys generate-secret FILE`.";
 const TEXT = "If you have the text of a key, use `new SealKey(text)`.";
 /** A key is missing or unusable, or does not open a mail. The message never repeats a part of the key. */
@@ -38,10 +40,13 @@ export class SealKey {
             throw new SealError(code ? `Cannot read the seal key ${name}: ${code}. ${MAKE_ONE} ${TEXT}` : `${name}: ${message}`);
         }
     }
-    /** Reads POSTRIDER_SEAL_KEY, as a recorder without a key does for each mail. This finds a mistake earlier. */
+    /**
+     * Reads POSTRIDER_SEAL_KEY, as a recorder without a key does for each mail. This finds a mistake earlier. Returns
+     * undefined only if the variable is `none`.
+     */
     static fromEnv() {
         const key = keyInEnvironment();
-        if (key === undefined) {
+        if (key === undefined && !isClearMailMeant()) {
             throw new SealError(`POSTRIDER_SEAL_KEY is not set. Set it to the key, or to its file. ${MAKE_ONE}`);
         }
         return key;
@@ -76,15 +81,14 @@ export class SealKey {
         return Buffer.concat([this.#head, Buffer.from(`${[sender ?? "", ...recipients].join("\n")}\n`)]);
     }
 }
-/** The first key in POSTRIDER_SEAL_KEY. As for the program, each is a key or a path, and quotes do not count. */
+/** The first key in POSTRIDER_SEAL_KEY. As for the program, each is a key or a path. */
 export function keyInEnvironment() {
-    const value = (process.env.POSTRIDER_SEAL_KEY ?? "").trim().replace(/^(["'])(.*)\1$/s, "$2");
-    const first = value
-        .split(/[,\n]/)
-        .map((part) => part.trim())
-        .find(Boolean);
-    if (first === undefined) {
+    const [first] = entries(process.env.POSTRIDER_SEAL_KEY);
+    if (first === undefined || isClearMailMeant()) {
         return undefined;
+    }
+    if (first === NO_KEY) {
+        throw new SealError("POSTRIDER_SEAL_KEY is `none`, but a seal key is set too. Remove one of them.");
     }
     const isKey = (/^[0-9a-f]+$|=$/i.test(first) || isRandom(first)) && !existsSync(first);
     try {
@@ -94,6 +98,19 @@ export function keyInEnvironment() {
         const message = error.message.replace(TEXT, "If it is a key in base64, add = at its end.");
         throw new SealError(`Cannot use the variable POSTRIDER_SEAL_KEY. ${message}`);
     }
+}
+/** Whether the program's two variables for seal keys say `none`, and nothing else. */
+export function isClearMailMeant() {
+    const all = [...entries(process.env.POSTRIDER_SEAL_KEY), ...entries(process.env.POSTRIDER_SEAL_KEYS)];
+    return all.length > 0 && all.every((entry) => entry === NO_KEY);
+}
+/** As for the program, quotes around the value do not count. */
+function entries(variable = "") {
+    const value = variable.trim().replace(/^(["'])(.*)\1$/s, "$2");
+    return value
+        .split(/[,\n]/)
+        .map((entry) => entry.trim())
+        .filter(Boolean);
 }
 /** Tells base64 without padding from the path of a missing file, which must not pass for a key that anyone can guess. */
 function isRandom(text) {

@@ -3,7 +3,7 @@
  * A crash in between loses the mail, and the user has to ask for another.
  */
 
-import type { Mail, Recorder } from "./recorder.js";
+import { HAS_CONNECTION, type Mail, type Recorder } from "./recorder.js";
 
 /** The kinds of mail, which are also the names of their templates. */
 export type Kind = "verify_email" | "reset_password" | "one_time_code" | "magic_link";
@@ -60,6 +60,11 @@ const LONGEST_WAIT = 250;
  * failure is only a process warning.
  */
 export function mailHooks(recorder: Recorder, options: HookOptions = {}): MailHooks {
+  // better-auth only logs the error of a hook, so each mail would be lost.
+  if (recorder[HAS_CONNECTION] === false) {
+    throw new TypeError("The recorder of mailHooks has no connection. Pass recorder.on(pool).");
+  }
+
   async function send(kind: Kind, to: string, fields: Fields, origin?: Origin, account?: string): Promise<void> {
     const headers = origin?.headers ?? origin?.request?.headers;
     const { maxAge, subject, lead } = KINDS[kind];

@@ -141,6 +141,12 @@ export function isPool(connection: Connection): boolean {
   return hasAll("totalCount", "connect") || hasAll("unsafe", "begin", "end") || hasAll("$queryRawUnsafe", "$connect");
 }
 
+/** Whether it has a method that runs statements in any of the drivers. */
+export function isConnection(value: unknown): value is Connection {
+  const methods = ["$queryRawUnsafe", "unsafe", "query", "execute", "withoutPlugins", "raw"];
+  return methods.some((method) => has<Record<string, unknown>>(value, method));
+}
+
 export function isPrisma(connection: Connection): connection is Prisma {
   return has<Prisma>(connection, "$queryRawUnsafe");
 }

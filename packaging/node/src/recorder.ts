@@ -1,10 +1,10 @@
 /** One method for each SQL function. The functions judge the arguments; the methods only name and cast them. */
 
 import type { Content } from "./content.js";
-import type { Connection } from "./drivers.js";
+import { type Connection, isConnection } from "./drivers.js";
 import { mailCall } from "./mail.js";
 import { outsideBatch } from "./prisma-batch.js";
-import { keyInEnvironment, SealError, type SealKey } from "./seal.js";
+import { isClearMailMeant, keyInEnvironment, SealError, type SealKey } from "./seal.js";
 import { type Arguments, type Call, record, rowsCall, run, valueCall } from "./sql.js";
 
 /**
@@ -12,6 +12,19 @@ import { type Arguments, type Call, record, rowsCall, run, valueCall } from "./s
  * recorder with `require` and the transport with `import`.
  */
 export const SEND_COMPOSED: unique symbol = Symbol.for("postrider.sendComposed");
+
+/** The name of a property for the hooks of better-auth. It is global for the same reason. */
+export const HAS_CONNECTION: unique symbol = Symbol.for("postrider.hasConnection");
+
+/** Stands in for the connection of `new Recorder()`. */
+const NO_CONNECTION: Connection = {
+  async query(): Promise<never> {
+    throw new TypeError(
+      "No statement was run, because this recorder has no connection. Use recorder.on(transaction), " +
+        "or recorder.on(pool) for a message that commits by itself.",
+    );
+  },
+};
 
 export type Id = string | number | bigint;
 
@@ -52,15 +65,35 @@ export interface Result {
   endedAt: Date | null;
 }
 
-/** One of your accounts, as SCIM and announcements need it. */
+/** One of your accounts, as SCIM and announcements need it. An omitted `active`, name or language keeps its value. */
 export interface Account {
   id: Id;
   userName: string;
-  address?: string;
-  givenName?: string;
-  familyName?: string;
+  /** If it is omitted, the account loses its address. */
+  address?: string | null;
+  /** Null removes it. */
+  givenName?: string | null;
+  /** Null removes it. */
+  familyName?: string | null;
+  /** A new account is active by default. */
   active?: boolean;
-  language?: string;
+  /** Null removes it. */
+  language?: string | null;
+}
+
+interface RecorderOptions {
+  /** By default, the key in the variable POSTRIDER_SEAL_KEY. */
+  sealKey?: SealKey | undefined;
+}
+
+/** A class cannot give its constructors different results, so the package exports `Recorder` with this type. */
+export interface RecorderConstructor {
+  /** Short for `new Recorder(options).on(connection)`. */
+  new (connection: Connection, options?: RecorderOptions): Recorder;
+  /** Records only through `on`, so no call can miss its transaction by mistake. */
+  // TypeScript skips a generic constructor in `extends Recorder`, where all others must have the same result.
+  new <Options extends RecorderOptions>(options?: Options): Pick<Recorder, "on">;
+  readonly prototype: Recorder;
 }
 
 type ResultRow = Omit<Result, "lastError" | "createdAt" | "endedAt"> & {
@@ -77,12 +110,21 @@ export class Recorder {
   readonly #connection: Connection;
   readonly #sealKey: SealKey | undefined;
 
-  constructor(connection: Connection, options: { sealKey?: SealKey } = {}) {
-    this.#connection = connection;
-    this.#sealKey = options.sealKey;
+  constructor(first?: Connection | RecorderOptions, options?: RecorderOptions) {
+    if (options === undefined && isOptions(first)) {
+      this.#connection = NO_CONNECTION;
+      this.#sealKey = first?.sealKey;
+    } else {
+      this.#connection = first as Connection;
+      this.#sealKey = options?.sealKey;
+    }
   }
 
-  /** A recorder with the same key whose deliveries commit with this transaction. */
+  get [HAS_CONNECTION](): boolean {
+    return this.#connection !== NO_CONNECTION;
+  }
+
+  /** A recorder with the same key whose deliveries commit with this transaction. On a pool, each commits by itself. */
   on(transaction: Connection): Recorder {
     return new Recorder(transaction, { sealKey: this.#sealKey });
   }
@@ -183,7 +225,7 @@ export class Recorder {
     }));
   }
 
-  /** Creates or replaces the copy of an account, and returns whether anything changed. */
+  /** Creates or changes the copy of an account, and returns whether anything changed. */
   putAccount(account: Account): Promise<boolean> {
     return this.#value("put_account", () => ({
       id: ["text", account.id ?? null],
@@ -240,9 +282,9 @@ export class Recorder {
     return mailCall([to ?? []].flat(), rest, options, seal === false ? undefined : this.#key());
   }
 
-  #key(): SealKey {
+  #key(): SealKey | undefined {
     const key = this.#sealKey ?? keyInEnvironment();
-    if (key === undefined) {
+    if (key === undefined && !isClearMailMeant()) {
       throw new SealError(
         "The mail was not recorded, because the recorder has no key to seal it. " +
           "Set POSTRIDER_SEAL_KEY, give it a sealKey, or pass seal: false for a mail without secrets.",
@@ -259,4 +301,9 @@ export class Recorder {
   #record<T>(call: () => Call<T> | Promise<Call<T>>): Promise<T> {
     return outsideBatch(this.#connection, async (connection) => record(connection, call()));
   }
+}
+
+/** Anything else counts as a connection, so that a wrong one gets its own error. */
+function isOptions(value: unknown): value is RecorderOptions | undefined {
+  return !isConnection(value) && Object.keys(value ?? {}).every((name) => name === "sealKey");
 }

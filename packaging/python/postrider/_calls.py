@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from email.message import Message
+from types import EllipsisType
 from typing import Any
 from uuid import UUID
 
@@ -11,7 +12,7 @@ from ._attachments import Attachment
 from ._drivers import Connection
 from ._flatten import flatten
 from ._mail import mail_call
-from ._seal import SealError, SealKey, key_in_environment
+from ._seal import SealError, SealKey, is_clear_mail_meant, key_in_environment
 from ._sql import Call, rows_of, value_of
 
 Id = str | int | UUID
@@ -74,7 +75,7 @@ class Calls:
         """Records one delivery for each recipient, however many there are, and returns their ids.
 
         The content is a subject with text or HTML, a template with fields, or a finished MIME message. It is sealed
-        unless `seal` is false. A mistake in it raises the same error either way.
+        unless `seal` is false or POSTRIDER_SEAL_KEY is `none`. A mistake in it raises the same error either way.
         """
         content = {
             "subject": ("text", subject),
@@ -101,8 +102,9 @@ class Calls:
         addresses = [recipients] if isinstance(recipients, str) else [str(address) for address in recipients]
         return mail_call(addresses, content, list(attachments or ()), options, self._key() if seal else None)
 
-    def _key(self) -> SealKey:
-        if (key := self._seal_key or key_in_environment()) is None:
+    def _key(self) -> SealKey | None:
+        key = self._seal_key or key_in_environment()
+        if key is None and not is_clear_mail_meant():
             raise SealError(
                 "The mail was not recorded, because the recorder has no key to seal it. "
                 "Set POSTRIDER_SEAL_KEY, give it a seal_key, or pass seal=False for a mail without secrets."
@@ -219,22 +221,26 @@ class Calls:
         user_name: str,
         *,
         address: str | None = None,
-        given_name: str | None = None,
-        family_name: str | None = None,
+        given_name: str | EllipsisType | None = ...,
+        family_name: str | EllipsisType | None = ...,
         active: bool | None = None,
-        language: str | None = None,
+        language: str | EllipsisType | None = ...,
     ) -> Call[bool]:
-        """Creates or replaces the copy of an account for SCIM and announcements. Returns whether anything changed."""
+        """Creates or changes the copy of an account for SCIM and announcements. Returns whether anything changed.
+
+        An omitted `active`, name or language keeps its value, and `None` removes a name or the language. An omitted
+        `address` is removed. A new account is active.
+        """
         return value_of(
             "put_account",
             bool,
             id=("text!", id),
             user_name=("text!", user_name),
             address=("text", address),
-            given_name=("text", given_name),
-            family_name=("text", family_name),
+            given_name=_nullable_text(given_name),
+            family_name=_nullable_text(family_name),
             active=("boolean", active),
-            language=("text", language),
+            language=_nullable_text(language),
         )
 
     def _remove_account(self, id: Id) -> Call[bool]:
@@ -256,6 +262,11 @@ class Calls:
     def _remove_member(self, group_id: Id, account_id: Id) -> Call[bool]:
         """Removes an account from a group, and returns whether it was a member."""
         return value_of("remove_member", bool, group_id=("text!", group_id), account_id=("text!", account_id))
+
+
+def _nullable_text(value: str | EllipsisType | None) -> tuple[str, str | None]:
+    """Passes `None` as null, and leaves out only an argument that the caller has omitted."""
+    return ("text", None) if isinstance(value, EllipsisType) else ("text!", value)
 
 
 def _ids(ids: list[str]) -> list[UUID]:

@@ -53,6 +53,15 @@ def run(call: Call[T], connection: Any) -> T:
         return _on_cursor(connection, call)
 
 
+def session_in(connection: Any) -> Any:
+    """The blocking `Session` behind any kind of SQLAlchemy's sessions. `None` for other connections."""
+    if not _is(connection, *_SESSIONS, *_ASYNC_SESSIONS):
+        return None
+    # A scoped session returns the present one when it is called.
+    session = connection() if callable(connection) else connection
+    return getattr(session, "sync_session", session)
+
+
 @contextmanager
 def given_back(connection: Any) -> Iterator[None]:
     """Closes Django's connection, or returns it to its pool, if the block has opened it.

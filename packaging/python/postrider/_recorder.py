@@ -6,26 +6,35 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from ._calls import Calls
 from ._drivers import run, run_async
+from ._sessions import expect_commit
 from ._sql import Call
 
 P = ParamSpec("P")
 T = TypeVar("T")
 
 
-def _blocking(build: Callable[Concatenate[Calls, P], Call[T]]) -> Callable[Concatenate[Calls, P], T]:
+def _blocking(
+    build: Callable[Concatenate[Calls, P], Call[T]], *, writes: bool = True
+) -> Callable[Concatenate[Calls, P], T]:
     @wraps(build)
     def method(self: Calls, /, *arguments: P.args, **named: P.kwargs) -> T:
-        return run(build(self, *arguments, **named), self._connection)
+        result = run(build(self, *arguments, **named), self._connection)
+        if writes:
+            expect_commit(self._connection)
+        return result
 
     return method
 
 
 def _awaited(
-    build: Callable[Concatenate[Calls, P], Call[T]],
+    build: Callable[Concatenate[Calls, P], Call[T]], *, writes: bool = True
 ) -> Callable[Concatenate[Calls, P], Coroutine[Any, Any, T]]:
     @wraps(build)
     async def method(self: Calls, /, *arguments: P.args, **named: P.kwargs) -> T:
-        return await run_async(build(self, *arguments, **named), self._connection)
+        result = await run_async(build(self, *arguments, **named), self._connection)
+        if writes:
+            expect_commit(self._connection)
+        return result
 
     return method
 
@@ -34,6 +43,8 @@ class Recorder(Calls):
     """Records on a connection of psycopg 3, psycopg2, Django or SQLAlchemy, or on a `Session`. It never commits.
 
     A refused call raises the driver's error. It has recorded nothing and leaves the transaction usable.
+
+    A session that has only recorded raises `RuntimeError` if it is closed without a commit or a rollback.
 
     A `scoped_session` works too, and so does a call in an event such as `after_flush`, because a call does not flush.
     If a session has several engines, pass `session.connection(bind_arguments={"mapper": User})`.
@@ -46,8 +57,8 @@ class Recorder(Calls):
     log_out = _blocking(Calls._log_out)
     log_out_client = _blocking(Calls._log_out_client)
     tell_streams = _blocking(Calls._tell_streams)
-    results = _blocking(Calls._results)
-    last_delivery_ids = _blocking(Calls._last_delivery_ids)
+    results = _blocking(Calls._results, writes=False)
+    last_delivery_ids = _blocking(Calls._last_delivery_ids, writes=False)
     erase = _blocking(Calls._erase)
     put_account = _blocking(Calls._put_account)
     remove_account = _blocking(Calls._remove_account)
@@ -65,8 +76,8 @@ class AsyncRecorder(Calls):
     log_out = _awaited(Calls._log_out)
     log_out_client = _awaited(Calls._log_out_client)
     tell_streams = _awaited(Calls._tell_streams)
-    results = _awaited(Calls._results)
-    last_delivery_ids = _awaited(Calls._last_delivery_ids)
+    results = _awaited(Calls._results, writes=False)
+    last_delivery_ids = _awaited(Calls._last_delivery_ids, writes=False)
     erase = _awaited(Calls._erase)
     put_account = _awaited(Calls._put_account)
     remove_account = _awaited(Calls._remove_account)

@@ -15,6 +15,8 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from ._shown import shown, switches
 
+# In place of a key, this word says that mail is to be stored in clear.
+NO_KEY = "none"
 _VERSION = b"\x01"
 _NONCE_BYTES = 12
 _MAKE_ONE = "Create a key with `postrider keys generate-secret FILE`."
@@ -51,9 +53,13 @@ class SealKey:
         raise SealError(message)
 
     @classmethod
-    def from_env(cls) -> "SealKey":
-        """Reads POSTRIDER_SEAL_KEY, as a recorder without a key does for each mail. This finds a mistake earlier."""
-        if (key := key_in_environment()) is None:
+    def from_env(cls) -> "SealKey | None":
+        """Reads POSTRIDER_SEAL_KEY, as a recorder without a key does for each mail. This finds a mistake earlier.
+
+        Returns `None` only if the variable is `none`.
+        """
+        key = key_in_environment()
+        if key is None and not is_clear_mail_meant():
             raise SealError(f"POSTRIDER_SEAL_KEY is not set. Set it to the key, or to its file. {_MAKE_ONE}")
         return key
 
@@ -82,17 +88,30 @@ class SealKey:
 
 
 def key_in_environment() -> SealKey | None:
-    """The first key in POSTRIDER_SEAL_KEY. As for the program, each is a key or a path, and quotes do not count."""
-    value = re.sub(r"""^(["'])(.*)\1$""", r"\2", os.environ.get("POSTRIDER_SEAL_KEY", "").strip(), flags=re.DOTALL)
-    first = next(filter(None, map(str.strip, re.split("[,\n]", value))), None)
-    if first is None:
+    """The first key in POSTRIDER_SEAL_KEY. As for the program, each is a key or a path."""
+    first = next(iter(_entries("POSTRIDER_SEAL_KEY")), None)
+    if first is None or is_clear_mail_meant():
         return None
+    if first == NO_KEY:
+        raise SealError("POSTRIDER_SEAL_KEY is `none`, but a seal key is set too. Remove one of them.")
+
     is_key = (re.fullmatch("[0-9A-Fa-f]+|.*=", first) or _is_random(first)) and not os.path.exists(first)
     try:
         return SealKey(first) if is_key else SealKey.from_file(first)
     except SealError as error:
         message = str(error).replace(_TEXT, "If it is a key in base64, add = at its end.")
     raise SealError(f"Cannot use the variable POSTRIDER_SEAL_KEY. {message}")
+
+
+def is_clear_mail_meant() -> bool:
+    """Whether the program's two variables for seal keys say `none`, and nothing else."""
+    return {*_entries("POSTRIDER_SEAL_KEY"), *_entries("POSTRIDER_SEAL_KEYS")} == {NO_KEY}
+
+
+def _entries(variable: str) -> list[str]:
+    """As for the program, quotes around the value do not count."""
+    value = re.sub(r"""^(["'])(.*)\1$""", r"\2", os.environ.get(variable, "").strip(), flags=re.DOTALL)
+    return [entry for entry in map(str.strip, re.split("[,\n]", value)) if entry]
 
 
 def _is_random(text: str) -> bool:

@@ -129,8 +129,8 @@ def _in_cheapest_form(function: str, given: Arguments) -> tuple[Kept | None, Arg
 
 
 def _given(arguments: Arguments) -> Arguments:
-    # An argument that is None is left out, so that the function's own default applies. One whose type ends in ! has no
-    # default, so it is passed as null and the function says what is wrong.
+    # An argument that is None is left out, so that the function's own default applies. One whose type ends in ! is
+    # passed as null, because it has no default or because null differs from its default.
     return {name: (kind, value) for name, (kind, value) in arguments.items() if value is not None or "!" in kind}
 
 

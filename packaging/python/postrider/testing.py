@@ -13,6 +13,7 @@ from uuid import UUID
 from ._attachments import Attachment, decoded
 from ._drivers import Connection, run, run_async
 from ._seal import SealError, SealKey, key_in_environment
+from ._sessions import allow_close
 from ._sql import Call
 
 __all__ = ["RecordedMail", "forget_mail", "forget_mail_async", "recorded_mail", "recorded_mail_async"]
@@ -67,6 +68,7 @@ def recorded_mail(
     connection: Connection, seal_key: SealKey | None = None, *, to: str | None = None
 ) -> list[RecordedMail]:
     """The mail that waits, oldest first. Pass the connection that recorded it, if that has not committed."""
+    allow_close(connection)
     return run(_call(seal_key, to), connection)
 
 
@@ -74,6 +76,7 @@ async def recorded_mail_async(
     connection: Connection, seal_key: SealKey | None = None, *, to: str | None = None
 ) -> list[RecordedMail]:
     """Like `recorded_mail`, on an asynchronous connection or session."""
+    allow_close(connection)
     return await run_async(_call(seal_key, to), connection)
 
 

@@ -2,7 +2,7 @@
  * The mail hooks of better-auth. It does not lend them its transaction, so the mail commits apart from its own change.
  * A crash in between loses the mail, and the user has to ask for another.
  */
-import type { Mail, Recorder } from "./recorder.js";
+import { type Mail, type Recorder } from "./recorder.js";
 /** The kinds of mail, which are also the names of their templates. */
 export type Kind = "verify_email" | "reset_password" | "one_time_code" | "magic_link";
 /** A link has `url` and, if the user is known, `name`. A code has `code` and better-auth's `type`. */

@@ -5,6 +5,7 @@
  */
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.mailHooks = mailHooks;
+const recorder_js_1 = require("./recorder.js");
 // Each maximum age is better-auth's default for the life of the token.
 const KINDS = {
     verify_email: { maxAge: 3600, subject: "Verify your e-mail address", lead: "Open this link to verify your address:" },
@@ -27,6 +28,10 @@ const LONGEST_WAIT = 250;
  * failure is only a process warning.
  */
 function mailHooks(recorder, options = {}) {
+    // better-auth only logs the error of a hook, so each mail would be lost.
+    if (recorder[recorder_js_1.HAS_CONNECTION] === false) {
+        throw new TypeError("The recorder of mailHooks has no connection. Pass recorder.on(pool).");
+    }
     async function send(kind, to, fields, origin, account) {
         const headers = origin?.headers ?? origin?.request?.headers;
         const { maxAge, subject, lead } = KINDS[kind];

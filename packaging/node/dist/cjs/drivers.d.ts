@@ -45,5 +45,7 @@ export declare function isUnproven(connection: Connection): boolean;
 export declare function transaction<C extends Connection>(pool: C, work: Work<C>): Promise<void>;
 /** Whether each statement on this connection is a transaction of its own. False if that is not certain. */
 export declare function isPool(connection: Connection): boolean;
+/** Whether it has a method that runs statements in any of the drivers. */
+export declare function isConnection(value: unknown): value is Connection;
 export declare function isPrisma(connection: Connection): connection is Prisma;
 export {};

@@ -6,6 +6,7 @@ exports.textFrom = textFrom;
 exports.isUnproven = isUnproven;
 exports.transaction = transaction;
 exports.isPool = isPool;
+exports.isConnection = isConnection;
 exports.isPrisma = isPrisma;
 const DRIVERS = "pg, postgres.js, Drizzle, Kysely, Knex, TypeORM or Prisma";
 /** The functions `query` that have returned a row. */
@@ -101,6 +102,11 @@ async function onOneClient(pool, work) {
 function isPool(connection) {
     const hasAll = (...names) => names.every((name) => name in Object(connection));
     return hasAll("totalCount", "connect") || hasAll("unsafe", "begin", "end") || hasAll("$queryRawUnsafe", "$connect");
+}
+/** Whether it has a method that runs statements in any of the drivers. */
+function isConnection(value) {
+    const methods = ["$queryRawUnsafe", "unsafe", "query", "execute", "withoutPlugins", "raw"];
+    return methods.some((method) => has(value, method));
 }
 function isPrisma(connection) {
     return has(connection, "$queryRawUnsafe");

@@ -1,12 +1,14 @@
 /** One method for each SQL function. The functions judge the arguments; the methods only name and cast them. */
 import type { Content } from "./content.js";
-import type { Connection } from "./drivers.js";
+import { type Connection } from "./drivers.js";
 import { type SealKey } from "./seal.js";
 /**
  * The name of a method that only the transport for nodemailer calls. It is global, because an application may load the
  * recorder with `require` and the transport with `import`.
  */
 export declare const SEND_COMPOSED: unique symbol;
+/** The name of a property for the hooks of better-auth. It is global for the same reason. */
+export declare const HAS_CONNECTION: unique symbol;
 export type Id = string | number | bigint;
 interface Traced {
     traceparent?: string;
@@ -42,15 +44,32 @@ export interface Result {
     createdAt: Date;
     endedAt: Date | null;
 }
-/** One of your accounts, as SCIM and announcements need it. */
+/** One of your accounts, as SCIM and announcements need it. An omitted `active`, name or language keeps its value. */
 export interface Account {
     id: Id;
     userName: string;
-    address?: string;
-    givenName?: string;
-    familyName?: string;
+    /** If it is omitted, the account loses its address. */
+    address?: string | null;
+    /** Null removes it. */
+    givenName?: string | null;
+    /** Null removes it. */
+    familyName?: string | null;
+    /** A new account is active by default. */
     active?: boolean;
-    language?: string;
+    /** Null removes it. */
+    language?: string | null;
+}
+interface RecorderOptions {
+    /** By default, the key in the variable POSTRIDER_SEAL_KEY. */
+    sealKey?: SealKey | undefined;
+}
+/** A class cannot give its constructors different results, so the package exports `Recorder` with this type. */
+export interface RecorderConstructor {
+    /** Short for `new Recorder(options).on(connection)`. */
+    new (connection: Connection, options?: RecorderOptions): Recorder;
+    /** Records only through `on`, so no call can miss its transaction by mistake. */
+    new <Options extends RecorderOptions>(options?: Options): Pick<Recorder, "on">;
+    readonly prototype: Recorder;
 }
 /**
  * Records on the connection that it is given, and never commits. A call that the database refuses has recorded nothing
@@ -58,10 +77,9 @@ export interface Account {
  */
 export declare class Recorder {
     #private;
-    constructor(connection: Connection, options?: {
-        sealKey?: SealKey;
-    });
-    /** A recorder with the same key whose deliveries commit with this transaction. */
+    constructor(first?: Connection | RecorderOptions, options?: RecorderOptions);
+    get [HAS_CONNECTION](): boolean;
+    /** A recorder with the same key whose deliveries commit with this transaction. On a pool, each commits by itself. */
     on(transaction: Connection): Recorder;
     /**
      * Records one delivery for each recipient, however many there are, and returns their ids. Content is checked before it
@@ -113,7 +131,7 @@ export declare class Recorder {
         erased: number;
         remaining: number;
     }>;
-    /** Creates or replaces the copy of an account, and returns whether anything changed. */
+    /** Creates or changes the copy of an account, and returns whether anything changed. */
     putAccount(account: Account): Promise<boolean>;
     /** Removes the copy of an account, and returns whether it existed. */
     removeAccount(id: Id): Promise<boolean>;

@@ -1,7 +1,8 @@
 "use strict";
 /** One method for each SQL function. The functions judge the arguments; the methods only name and cast them. */
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.Recorder = exports.SEND_COMPOSED = void 0;
+exports.Recorder = exports.HAS_CONNECTION = exports.SEND_COMPOSED = void 0;
+const drivers_js_1 = require("./drivers.js");
 const mail_js_1 = require("./mail.js");
 const prisma_batch_js_1 = require("./prisma-batch.js");
 const seal_js_1 = require("./seal.js");
@@ -11,6 +12,15 @@ const sql_js_1 = require("./sql.js");
  * recorder with `require` and the transport with `import`.
  */
 exports.SEND_COMPOSED = Symbol.for("postrider.sendComposed");
+/** The name of a property for the hooks of better-auth. It is global for the same reason. */
+exports.HAS_CONNECTION = Symbol.for("postrider.hasConnection");
+/** Stands in for the connection of `new Recorder()`. */
+const NO_CONNECTION = {
+    async query() {
+        throw new TypeError("No statement was run, because this recorder has no connection. Use recorder.on(transaction), " +
+            "or recorder.on(pool) for a message that commits by itself.");
+    },
+};
 /**
  * Records on the connection that it is given, and never commits. A call that the database refuses has recorded nothing
  * and leaves the transaction usable. Its error has `code`, `detail` and `hint`.
@@ -18,11 +28,20 @@ exports.SEND_COMPOSED = Symbol.for("postrider.sendComposed");
 class Recorder {
     #connection;
     #sealKey;
-    constructor(connection, options = {}) {
-        this.#connection = connection;
-        this.#sealKey = options.sealKey;
+    constructor(first, options) {
+        if (options === undefined && isOptions(first)) {
+            this.#connection = NO_CONNECTION;
+            this.#sealKey = first?.sealKey;
+        }
+        else {
+            this.#connection = first;
+            this.#sealKey = options?.sealKey;
+        }
     }
-    /** A recorder with the same key whose deliveries commit with this transaction. */
+    get [exports.HAS_CONNECTION]() {
+        return this.#connection !== NO_CONNECTION;
+    }
+    /** A recorder with the same key whose deliveries commit with this transaction. On a pool, each commits by itself. */
     on(transaction) {
         return new Recorder(transaction, { sealKey: this.#sealKey });
     }
@@ -103,7 +122,7 @@ class Recorder {
             channels: ["text[]", person.channels],
         }));
     }
-    /** Creates or replaces the copy of an account, and returns whether anything changed. */
+    /** Creates or changes the copy of an account, and returns whether anything changed. */
     putAccount(account) {
         return this.#value("put_account", () => ({
             id: ["text", account.id ?? null],
@@ -155,7 +174,7 @@ class Recorder {
     }
     #key() {
         const key = this.#sealKey ?? (0, seal_js_1.keyInEnvironment)();
-        if (key === undefined) {
+        if (key === undefined && !(0, seal_js_1.isClearMailMeant)()) {
             throw new seal_js_1.SealError("The mail was not recorded, because the recorder has no key to seal it. " +
                 "Set POSTRIDER_SEAL_KEY, give it a sealKey, or pass seal: false for a mail without secrets.");
         }
@@ -170,3 +189,7 @@ class Recorder {
     }
 }
 exports.Recorder = Recorder;
+/** Anything else counts as a connection, so that a wrong one gets its own error. */
+function isOptions(value) {
+    return !(0, drivers_js_1.isConnection)(value) && Object.keys(value ?? {}).every((name) => name === "sealKey");
+}

@@ -10,7 +10,7 @@ from django.db import DEFAULT_DB_ALIAS, NotSupportedError, connections
 from django.utils.connection import ConnectionDoesNotExist, ConnectionProxy
 
 from .. import Recorder, SealError, SealKey
-from .._seal import key_in_environment
+from .._seal import NO_KEY, is_clear_mail_meant, key_in_environment
 
 _BACKEND = "postrider.django.EmailBackend"
 
@@ -34,16 +34,36 @@ def is_testing() -> bool:
 def seal_key() -> SealKey | None:
     """The key of the setting POSTRIDER_SEAL_KEY, a path or a `SealKey`, or else of the variable with that name.
 
-    A file is read each time, so it can be replaced.
+    A file is read each time, so it can be replaced. `"none"` stands for no key.
     """
-    key = getattr(settings, "POSTRIDER_SEAL_KEY", None)
-    # Projects copy the variable into the setting, because `dev` printed a path there in earlier releases.
-    if key is None or key == os.environ.get("POSTRIDER_SEAL_KEY"):
+    key = _own_setting()
+    if key is None:
         return key_in_environment()
+    if key == NO_KEY:
+        return None
     try:
         return key if isinstance(key, SealKey) else SealKey.from_file(key)
     except SealError as error:
         raise SealError(f"Cannot use POSTRIDER_SEAL_KEY. {error}") from None
+
+
+def _own_setting() -> Any:
+    """The setting POSTRIDER_SEAL_KEY, or `None` if the variable applies."""
+    key = getattr(settings, "POSTRIDER_SEAL_KEY", None)
+    # Projects copy the variable into the setting, because `dev` printed a path there in earlier releases.
+    return None if key == os.environ.get("POSTRIDER_SEAL_KEY") else key
+
+
+def _is_clear_mail_meant() -> bool:
+    key = _own_setting()
+    return is_clear_mail_meant() if key is None else key == NO_KEY
+
+
+class _ClearRecorder(Recorder):
+    """Ignores the variable, because the setting takes precedence."""
+
+    def _key(self) -> None:
+        return None
 
 
 def recorder() -> Recorder:
@@ -55,7 +75,7 @@ def recorder() -> Recorder:
         )
     # Each thread has its own connection, and `sync_to_async` makes the call in another thread than this one.
     connection: Any = ConnectionProxy(connections, database())
-    return Recorder(connection, seal_key=seal_key())
+    return _ClearRecorder(connection) if _is_clear_mail_meant() else Recorder(connection, seal_key=seal_key())
 
 
 def check_settings(**_: Any) -> list[checks.CheckMessage]:
@@ -71,7 +91,7 @@ def check_settings(**_: Any) -> list[checks.CheckMessage]:
         found.append(checks.Error(str(error), hint, id="postrider.E001"))
     # Only warnings, because commands such as collectstatic run where there are no secrets.
     try:
-        if seal_key() is None and sends_mail:
+        if seal_key() is None and sends_mail and not _is_clear_mail_meant():
             hint = "Give Django the variable that `postrider serve` has, or name the file of the key in the settings."
             found.append(checks.Warning("Mail needs POSTRIDER_SEAL_KEY.", hint, id="postrider.W001"))
     except SealError as error:

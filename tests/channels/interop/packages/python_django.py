@@ -156,6 +156,20 @@ class Backend(TestCase):
             ):
                 self.assertEqual((checks.run_checks(), seal_key().id), ([], SealKey("5eca" * 16).id))
 
+    def test_none_in_the_setting_or_else_in_the_variable_stores_mail_in_clear(self) -> None:
+        for setting, variable in (("none", "5eca" * 16), (None, "none"), ("none", "none")):
+            with (
+                override_settings(POSTRIDER_SEAL_KEY=setting),
+                mock.patch.dict(os.environ, POSTRIDER_SEAL_KEY=variable),
+            ):
+                self.assertEqual((checks.run_checks(), seal_key()), ([], None))
+                send_mail("a", "b", None, ["ada@club.test"])
+        self.assertEqual([mail.subject for mail in recorded_mail(connection)], ["a"] * 3)
+
+        with mock.patch.dict(os.environ, POSTRIDER_SEAL_KEY="none"):
+            send_mail("a", "b", None, ["ada@club.test"])
+        self.assertRaisesRegex(ValueError, "is sealed", recorded_mail, connection)
+
     def test_a_secret_in_the_wrong_setting_is_in_no_check_and_no_error(self) -> None:
         for name, value, part in (
             ("POSTRIDER_SEAL_KEY", "5eca" * 16, "5eca"),

@@ -105,6 +105,34 @@ class Drivers(TestCase):
         changes += [recorder.remove_group(3), recorder.remove_account(7), recorder.remove_account(7)]
         self.assertEqual(changes, [True, False, True, True, True, True, True, True, False])
 
+    def test_put_account_keeps_what_is_omitted_and_removes_what_is_none(self) -> None:
+        connection = self.connected(psycopg.connect(django_database().url))
+        stored = "select concat_ws(' ', state, given_name, family_name, language) from postrider_identity.accounts"
+        for arguments, expected in (
+            ({"given_name": "Uli", "family_name": "Kern", "active": False, "language": "de"}, "disabled Uli Kern de"),
+            ({"address": "uli@club.test"}, "disabled Uli Kern de"),
+            ({"given_name": None, "active": None}, "disabled Kern de"),
+            ({"family_name": None, "language": None, "active": True}, "active"),
+        ):
+            Recorder(connection).put_account(7, "uli", **arguments)
+            self.assertEqual(connection.execute(stored).fetchall(), [(expected,)])
+
+    def test_the_key_none_stores_mail_in_clear_unless_a_key_is_set_too(self) -> None:
+        connection = self.connected(psycopg.connect(django_database().url))
+
+        def is_sealed(one: str, several: str = "", key: SealKey | None = None) -> bool:
+            with mock.patch.dict(os.environ, POSTRIDER_SEAL_KEY=one, POSTRIDER_SEAL_KEYS=several):
+                ids = Recorder(connection, seal_key=key).send_mail("ada@club.test", mime=MIME)
+            sealed = "select payload -> 'message' ? 'sealed' from postrider.deliveries where id = %s"
+            return connection.execute(sealed, ids).fetchone()[0]
+
+        self.assertEqual([is_sealed("none"), is_sealed(' "none"\n'), is_sealed("", "none")], [False] * 3)
+        self.assertEqual([is_sealed("none", key=KEY), is_sealed(SEAL_KEY, "none")], [True] * 2)
+        for variables in ((f"none,{SEAL_KEY}",), ("none", SEAL_KEY)):
+            self.assertRaisesRegex(SealError, "a seal key is set too", is_sealed, *variables)
+        with mock.patch.dict(os.environ, POSTRIDER_SEAL_KEY="none"):
+            self.assertIsNone(SealKey.from_env())
+
     def test_a_kept_plan_passes_the_same_arguments_as_the_whole_statement(self) -> None:
         connection = self.connected(psycopg.connect(django_database().url))
         recorder = Recorder(connection, seal_key=KEY)

@@ -6,6 +6,7 @@ import os
 import re
 import sys
 import unittest
+from contextlib import asynccontextmanager
 import urllib.error
 import urllib.request
 from importlib.metadata import version
@@ -91,7 +92,7 @@ class Guides(unittest.TestCase):
             async def forgets(source: str, address: str) -> None:
                 exec(source, names)
                 async with names["lifespan"](None):
-                    async for session in names["get_session"]():
+                    async with asynccontextmanager(names["get_session"])() as session:
                         manager = names["UserManager"](SQLAlchemyUserDatabase(session, User))
                         await manager.forgot_password(
                             await manager.user_db.create({"email": address, "hashed_password": "old"})
@@ -101,5 +102,6 @@ class Guides(unittest.TestCase):
                             self.assertEqual((await manager.reset_password(token, "new")).email, address)
 
             asyncio.run(forgets(hook, new_address()))
-            asyncio.run(forgets(hook.replace("await session.commit()", ""), lost := new_address()))
+            with self.assertRaisesRegex(RuntimeError, "without a commit"):
+                asyncio.run(forgets(hook.replace("await session.commit()", ""), lost := new_address()))
             self.assertEqual(committed(lost), 0)

@@ -64,7 +64,7 @@ def passes_with(libraries: str) -> bool:
     print(f"With the {libraries} libraries:", file=sys.stderr, flush=True)
     in_django = ("example", "python_drivers", "python_django", "python_threads", "python_verdicts")
     suites = (
-        ("-m", "unittest", "python_guides", "python_contract", "python_content"),
+        ("-m", "unittest", "python_guides", "python_contract", "python_sessions", "python_content"),
         ("manage.py", "test", "--no-input", *in_django),
     )
     ended = [subprocess.run((python, *suite), env=os.environ | {"TEST_LIBRARIES": libraries}) for suite in suites]

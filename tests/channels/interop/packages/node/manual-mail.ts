@@ -5,12 +5,13 @@
 const [pdf, readers] = [Buffer.from("%PDF"), ["readers@club.test"]];
 // The manual: Your own mail
 
-await recorder.sendMail({ to: readers, subject: "News in May", text: "We have moved.", bulk: true });
+const alone = recorder.on(pool);
+await alone.sendMail({ to: readers, subject: "News in May", text: "We have moved.", bulk: true });
 
 const code = { subject: "Your code", text: "It is 493817.", maxAge: 300 };
-const ask = () => recorder.sendMail({ to: "max@club.test", ...code, dedupKey: "sign-in code", replace: true });
+const ask = () => alone.sendMail({ to: "max@club.test", ...code, dedupKey: "sign-in code", replace: true });
 const ids = [...(await ask()), ...(await ask()), ...(await ask())];
-for (const { status, lastError } of await recorder.results(ids)) {
+for (const { status, lastError } of await alone.results(ids)) {
   console.log(status, lastError);
 }
 

@@ -21,7 +21,7 @@ try {
   client.release();
 }
 
-const newsletters = nodemailer.createTransport(mailTransport(recorder, { bulk: true }));
+const newsletters = nodemailer.createTransport(mailTransport(recorder.on(pool), { bulk: true }));
 await newsletters.sendMail({ bcc: ["reader@club.test"], subject: "News in May", text: "We have moved." });
 
 const postrider = { dedupKey: "sign-in code", replace: true, maxAge: 300 };

@@ -12,9 +12,7 @@ import { DataSource, EntitySchema } from "typeorm";
 import { settings } from "./libraries.js";
 import { prismaClient } from "./prisma.js";
 
-const pool = new Pool(settings);
 // The manual: Transactions
-await pool.end();
 
 {
   const [pool, name] = [new Pool(settings), "pg"];

@@ -95,6 +95,11 @@ async function recordEverything(
 
   const ada = { id: 7, userName: "ada", address: "ada@club.test", givenName: "Ada", familyName: "L", language: "de" };
   assert.deepEqual([await own.putAccount(ada), await own.putAccount({ ...ada, active: true })], [true, false]);
+  const bare = { id: 7, userName: "ada", address: ada.address };
+  const changes = [{ active: false }, {}, { givenName: null }, { familyName: undefined }, { language: null }];
+  for (const [nth, change] of changes.entries()) {
+    assert.equal(await own.putAccount({ ...bare, ...change }), nth % 2 === 0, JSON.stringify(change));
+  }
   assert.ok((await own.putGroup(3, "staff")) && (await own.putMember(3, 7)) && (await own.removeMember(3, 7)));
   assert.ok((await own.removeGroup(3)) && (await own.removeAccount(7)));
   assert.deepEqual(await recordedMail(pool), [], "nothing has committed");
@@ -191,6 +196,55 @@ test("a mistake records nothing and says what to do", async () => {
   assert.deepEqual(await recordedMail(pool), []);
 });
 
+test("a recorder without a connection records only through on", async () => {
+  const mail = { to: "ada@club.test", mime: MIME };
+  const unconnected = new Recorder({ sealKey });
+  // @ts-expect-error: the types refuse it too.
+  await assert.rejects(unconnected.sendMail(mail), /no connection.*recorder\.on\(transaction\)/);
+  // @ts-expect-error: likewise.
+  await assert.rejects(new Recorder().logOut({ subject: 7 }), /no connection/);
+  // @ts-expect-error: likewise.
+  assert.throws(() => mailHooks(unconnected), /recorder\.on\(pool\)/);
+  await assert.rejects(unconnected.on(undefined as never).sendMail(mail), /not a connection/);
+
+  await rolledBack(async (client) => {
+    await unconnected.on(client).sendMail(mail);
+    assert.deepEqual((await recordedMail(client, { sealKey }))[0].mime, MIME);
+    await assert.rejects(recordedMail(client), /is sealed/);
+  });
+  assert.deepEqual(await recordedMail(pool), []);
+});
+
+test("a recorder with a connection is still a class that a host can extend", () => {
+  class Own extends Recorder {}
+  const all: Recorder[] = [new Own(pool), new Recorder(pool), new Recorder().on(pool)];
+  assert.ok(all.every((each) => each instanceof Recorder));
+});
+
+test("the key none stores mail in clear, unless a key is set too", (context) =>
+  rolledBack(async (client) => {
+    const setKeys = (one = "", several = ""): void => {
+      Object.assign(process.env, { POSTRIDER_SEAL_KEY: one, POSTRIDER_SEAL_KEYS: several });
+    };
+    context.after(() => delete process.env.POSTRIDER_SEAL_KEY && delete process.env.POSTRIDER_SEAL_KEYS);
+    const isSealed = async (options = {}): Promise<boolean> => {
+      const [id] = await new Recorder(options).on(client).sendMail({ to: "ada@club.test", mime: MIME });
+      const sealed = "select from postrider.deliveries where id = $1 and payload -> 'message' ? 'sealed'";
+      return (await client.query(sealed, [id])).rowCount === 1;
+    };
+
+    for (const variables of [["none"], [' "none"\n'], ["", "none"]]) {
+      setKeys(...variables);
+      assert.deepEqual([await isSealed(), await isSealed({ sealKey }), SealKey.fromEnv()], [false, true, undefined]);
+    }
+    setKeys(".postrider/seal.key", "none");
+    assert.ok(await isSealed());
+    for (const variables of [["none,.postrider/seal.key"], ["none", ".postrider/seal.key"]]) {
+      setKeys(...variables);
+      await assert.rejects(isSealed(), /a seal key is set too/);
+    }
+  }));
+
 /** Records two mails around refused calls, all at once with a statement of the host. */
 async function survivesMistakes(connection: Connection, run: (query: string) => PromiseLike<unknown>): Promise<void> {
   const send = (to: string, dedupKey?: string) => recorder.on(connection).sendMail({ to, mime: MIME, dedupKey });
@@ -267,9 +321,9 @@ test("a new code replaces the waiting one of its type, and a new link does not",
 
 test("the variable has a key or a path, and a missing file is no key", async (context) => {
   context.after(() => delete process.env.POSTRIDER_SEAL_KEY);
-  const fromEnv = (value: string): string => {
+  const fromEnv = (value: string): string | undefined => {
     process.env.POSTRIDER_SEAL_KEY = value;
-    return SealKey.fromEnv().id;
+    return SealKey.fromEnv()?.id;
   };
   for (const value of ["", "5eca".repeat(15), "/run/secrets/postrider/production/sealing/k0"]) {
     assert.throws(() => fromEnv(value), { message: /^(?!.*5eca).*POSTRIDER_SEAL_KEY/ });
@@ -359,7 +413,7 @@ test("base64 without padding is a key unless it reads like a path", (context) =>
   context.after(() => delete process.env.POSTRIDER_SEAL_KEY);
   for (const key of keys) {
     process.env.POSTRIDER_SEAL_KEY = key;
-    assert.equal(SealKey.fromEnv().id, new SealKey(`${key}=`).id);
+    assert.equal(SealKey.fromEnv()?.id, new SealKey(`${key}=`).id);
   }
   for (const path of paths) {
     process.env.POSTRIDER_SEAL_KEY = path;
