@@ -4397,6 +4397,8 @@ declare
     ids       uuid[];
     -- Other people's sealed mail that names the person.
     shared    uuid[];
+    goodbyes  uuid[];
+    person    uuid;
     announcements bigint := 0;
     has_account boolean := false;
     visible   text;
@@ -4487,7 +4489,7 @@ begin
     -- the empty subject. All deliveries of a call have the same list, so one of them is read.
     shared := array(
         select unnest(calls.ids)
-          from (select array_agg(d.id) as ids
+          from (select array_agg(d.id) as ids, bool_or(d.subject = any (names)) as has_name
                   from postrider.deliveries d
                  where case when d.channel = any ('{email,announcement}')
                             then d.subject <> d.owner or d.payload #> '{message,recipients,1}' is not null
@@ -4498,7 +4500,7 @@ begin
                        = any (array(select postrider.index_key(p.id, '') from postrider.periods() as p (id)))
                    and (d.channel in ('announcement', 'email')) is true
                  group by d.event_id) calls
-         where (select d.subject = any (names) or exists (
+         where (select calls.has_name or exists (
                        select from jsonb_array_elements_text(d.payload #> '{message,recipients}') as r (recipient)
                         where case when r.recipient ~ '[^ -~]' -- an invisible character can stand inside the address
                                         or exists (select from unnest(mailboxes || array(select jsonb_object_keys(former))) as a (one)
@@ -4512,8 +4514,11 @@ begin
      cross join lateral (
             select case when d.channel in ('announcement', 'email') then
                             d.subject = any (names) or d.owner = any (names)
-                            or lower(d.payload #>> '{message,address}') = any (mailboxes)
-                            or d.created_at < (former ->> lower(d.payload #>> '{message,address}'))::timestamptz
+                            or (lower(d.payload #>> '{message,address}') = any (mailboxes)
+                                or d.created_at < (former ->> lower(d.payload #>> '{message,address}'))::timestamptz)
+                               -- She may have signed up again. Mail that names no account has its address as its owner.
+                               and (named is null or d.status <> 'pending'
+                                    or d.owner = postrider.mail_owner(null, d.payload #>> '{message,address}')::text)
                         when d.channel in ('ssf_poll', 'ssf_push') then
                             d.subject = any (names) or lower(d.payload #>> '{subject,user,email}') = any (mailboxes)
                         else d.subject = any (names) end) as m (is_theirs)
@@ -4546,6 +4551,24 @@ begin
                end is not true
          order by d.id
            for update);
+
+    -- Any urgent mail without a delay may be her goodbye. But a hold of her mail could keep it, and her address, for ever.
+    goodbyes := array(
+        select d.id
+          from postrider.deliveries d
+         where d.id = any (ids) and (d.channel = 'email' and d.status = 'pending') is true
+           and d.metadata -> 'delay_seconds' is null
+           and not exists (select from postrider.delivery_holds h
+                            where h.channel = 'email' and h.owner = d.owner and not h.is_probed));
+    if cardinality(goodbyes) > 0 then
+        ids := array(select unnest(ids) except select unnest(goodbyes));
+        -- Her addresses have gone with her account, so a later call can find this mail only by its subject.
+        person := coalesce(postrider.account_id(named), (array_remove(accounts, null))[1]);
+        update postrider.deliveries d set subject = person::text
+         where d.id = any (goodbyes) and person is not null and d.subject = d.owner
+           and d.owner = postrider.mail_owner(null, d.payload #>> '{message,address}')::text;
+    end if;
+
     perform postrider.erase_deliveries(ids);
     erased := cardinality(ids) + announcements;
     -- This comes last, so that the call waits for nothing while it holds the rows of tokens and holds.
@@ -6156,29 +6179,34 @@ end
 $$;
 $text$;
 
-execute $text$-- Creates or replaces the copy of one of the host's accounts. Returns whether anything changed; if not, it records nothing.
+execute $text$-- Creates or changes the copy of one of the host's accounts. Returns whether anything changed; if not, it records nothing.
 -- docs/scim.md describes the arguments.
+--
+-- An omitted argument keeps its value. Null removes a name or the language, so their default is a marker. The address has no marker:
+-- the Python package of 0.11.0 omits an address that is None, and mail must not go on to an address that was removed.
 create or replace function postrider.put_account(
     id          text,
     user_name   text,
     address     text default null,
-    given_name  text default null,
-    family_name text default null,
-    active      boolean default true,
-    language    text default null
+    given_name  text default '<unchanged>',
+    family_name text default '<unchanged>',
+    active      boolean default null,
+    language    text default '<unchanged>'
 ) returns boolean
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
 as $$
 #variable_conflict use_column
 declare
+    omitted constant text := '<unchanged>';
     account uuid := postrider.account_id(put_account.id);
     typed   text := nullif(btrim(put_account.address), '');
     mailbox text := postrider.mail_address(typed);
-    tag     text := nullif(replace(put_account.language collate "default", '_', '-'), '');
-    given   text := nullif(btrim(put_account.given_name), '');
-    family  text := nullif(btrim(put_account.family_name), '');
-    status  text := case when put_account.active then 'active' else 'disabled' end;
+    tag     text := nullif(replace(nullif(put_account.language collate "default", omitted), '_', '-'), '');
+    given   text := nullif(btrim(nullif(put_account.given_name, omitted)), '');
+    family  text := nullif(btrim(nullif(put_account.family_name, omitted)), '');
+    status  text := case when put_account.active is false then 'disabled' else 'active' end;
+    stored  record;
     changed boolean;
     present text;
     wanted  text;
@@ -6186,9 +6214,8 @@ begin
     if pg_collation_for(id) <> '"default"' then
         return postrider.put_account(id collate "default", user_name, address, given_name, family_name, active, language);
     end if;
-    if (length(put_account.id) between 1 and 500 and length(put_account.user_name) between 1 and 500) is not true
-       or put_account.active is null then
-        raise exception 'postrider: put_account needs an id and a user_name of 1 to 500 characters, and active cannot be null'
+    if (length(put_account.id) between 1 and 500 and length(put_account.user_name) between 1 and 500) is not true then
+        raise exception 'postrider: put_account needs an id and a user_name of 1 to 500 characters'
             using errcode = 'invalid_parameter_value', hint = 'If your accounts have no user name, pass the address as one.';
     end if;
     if typed is not null and mailbox is null then
@@ -6220,9 +6247,18 @@ begin
             on conflict do nothing;
         changed := found;
         -- Transactions about one person take turns, even if nothing changes. The lock of `do update` would wait for an announcement.
-        perform from postrider_identity.accounts a where a.id = account for no key update;
+        select a.state, a.given_name, a.family_name, a.language into stored
+          from postrider_identity.accounts a
+         where a.id = account
+           for no key update;
         exit when found; -- otherwise the account has just been removed, or its user name taken
     end loop;
+
+    -- These values were read under the lock, so none is older than another transaction's change.
+    status := case when put_account.active is null then stored.state else status end;
+    given := case when put_account.given_name = omitted then stored.given_name else given end;
+    family := case when put_account.family_name = omitted then stored.family_name else family end;
+    tag := case when put_account.language = omitted then stored.language else tag end;
     update postrider_identity.accounts a
        set external_id = put_account.id, handle = put_account.user_name, state = status, given_name = given, family_name = family,
            language = tag
@@ -6230,6 +6266,7 @@ begin
        and (a.external_id, a.handle, a.state, a.given_name, a.family_name, a.language)
            is distinct from (put_account.id, put_account.user_name, status, given, family, tag);
     changed := changed or found;
+
     select e.address into present from postrider_identity.email_addresses e where e.account_id = account and e.is_primary;
     if mailbox is distinct from present then
         -- The former address stays, so that erase finds the mail that went there.
