@@ -9,7 +9,7 @@ use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::hmac::{self, HMAC_SHA256};
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, NestedPath, RawForm, RawQuery, Request, State};
-use axum::http::header::{HOST, SET_COOKIE};
+use axum::http::header::{HOST, REFRESH, SET_COOKIE};
 use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::{Next, from_fn, from_fn_with_state, map_response_with_state};
 use axum::response::{AppendHeaders, IntoResponse, Redirect, Response};
@@ -162,7 +162,12 @@ impl LoginState {
             Ok(Ok(Some(operator))) => {
                 tracing::info!(account = operator.name(), "successful login to the admin page, with a link");
                 let visitor = Visitor { operator, role: Role::Operator };
-                redirect_with_cookies([self.login.sign_in(visitor, base, headers)], base)
+                let cookie = self.login.sign_in(visitor, base, headers);
+                if is_same_origin(headers) {
+                    return redirect_with_cookies([cookie], base);
+                }
+                // After a click on another site, such as a web terminal, a redirect would lack the strict cookie.
+                ([(SET_COOKIE, cookie), (REFRESH, format!("0; url={base}"))], "You are signed in.\n").into_response()
             }
             // The browser that has used the link opens it again.
             Ok(Ok(None)) if self.login.session(headers).is_some() => Redirect::to(base).into_response(),

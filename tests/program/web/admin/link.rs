@@ -109,6 +109,16 @@ async fn one_browser_stays_signed_in_at_two_tunnels() {
 }
 
 #[tokio::test]
+async fn a_link_that_is_clicked_on_another_site_leads_on_without_a_redirect() {
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
+    let serve = start(&scratch, &database, &[]).await;
+
+    let entered = send(&serve, &new_link(&database).await, &[("Sec-Fetch-Site", "cross-site")], "").await;
+    assert_eq!((entered.0, header(&entered, "refresh")), (200, "0; url=/admin"));
+    assert_eq!(send(&serve, "GET /admin", &[("Cookie", session(&entered))], "").await.0, 200);
+}
+
+#[tokio::test]
 async fn a_link_outlasts_an_outage_of_the_database_but_not_ten_minutes() {
     let (scratch, database) = (temp_dir(), support::granted_database().await);
     let serve = start(&scratch, &database, &[]).await;
