@@ -13,7 +13,8 @@ CREATE TABLE postrider.api_requests (
 
 CREATE INDEX api_requests_by_age ON postrider.api_requests (created_at);
 
--- The tokens of the HTTP API. Revoking one deletes its row. Without a row, the API is off.
+-- The tokens of the HTTP API, and the admin page's one-time links. Revoking a token or using a link deletes its row.
+-- Without a token, the API is off.
 CREATE TABLE postrider.api_tokens (
     id           uuid NOT NULL,
     name         text NOT NULL,
@@ -26,7 +27,7 @@ CREATE TABLE postrider.api_tokens (
     created_by   text NOT NULL,
     -- From then on, the token is refused. Null: never.
     expires_at   timestamptz,
-    -- What it may do besides managing receivers: events, mail, tokens.
+    -- A token's permissions: events, mail, tokens. A link has only admin_page.
     permissions  text[] NOT NULL DEFAULT '{}'::text[],
     -- It has only its permissions, and manages neither receivers nor deliveries.
     is_send_only boolean NOT NULL DEFAULT false,

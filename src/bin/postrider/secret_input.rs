@@ -42,7 +42,7 @@ pub(super) fn read_secret(
     Ok(text)
 }
 
-/// The terminal with its echo off. Its settings are restored when this is dropped.
+/// The terminal with its echo off. Dropping this value restores the terminal's settings.
 struct HiddenTerminal {
     original_modes: Termios,
 }
@@ -51,7 +51,7 @@ impl HiddenTerminal {
     fn new() -> io::Result<Self> {
         let original_modes = tcgetattr(io::stdin())?;
 
-        // A signal would end or stop the process with the echo off. So no key sends one, and Ctrl-C ends a line instead.
+        // A signal would end or stop the process with the echo off. So no key sends one, and Ctrl-C ends the line.
         let mut modes = original_modes.clone();
         modes.local_modes.remove(LocalModes::ECHO | LocalModes::ECHONL | LocalModes::ISIG);
         modes.local_modes.insert(LocalModes::ICANON);

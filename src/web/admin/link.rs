@@ -1,8 +1,8 @@
 //! One-time links, which sign a browser in to an admin page without accounts.
 //!
-//! Whoever can write to the database is an operator already, so a command may create a link, and any replica accepts
-//! it. A link is a row of `api_tokens` with only the permission `admin_page`. The API never accepts its secret, which
-//! lacks a token's prefix.
+//! A person who can write to the database is an operator already, so a command may create a link, and any replica
+//! accepts it. A link is a row of `api_tokens` with only the permission `admin_page`. The API never accepts its secret,
+//! which lacks a token's prefix.
 
 use std::time::Duration;
 

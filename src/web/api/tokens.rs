@@ -97,7 +97,7 @@ pub struct Scope {
     pub is_read_only: bool,
     /// It expires after this time.
     pub expires_in: Option<Duration>,
-    /// What it is allowed. With [`Permission::Tokens`], it also manages all receivers and deliveries.
+    /// The token's permissions. With [`Permission::Tokens`], it also manages all receivers and deliveries.
     pub permissions: Vec<Permission>,
     /// Refuses `permissions` with which the token would do more than send.
     pub is_send_only: bool,
