@@ -282,6 +282,8 @@ pub struct Settings {
 
     /// The file with the key that your application seals mail with. Repeat it for other keys: each mail names the key
     /// that it needs. In the environment, separate files by commas; POSTRIDER_SEAL_KEY may hold the key itself.
+    /// The word `none` says that messages are meant to wait in clear. A Rust service that sends mail or simple messages
+    /// starts only with a key or `none`, except on mocks.
     #[arg(long = "seal-key", env = "POSTRIDER_SEAL_KEYS", value_name = "FILE", value_delimiter = ',')]
     #[arg(help_heading = MAIL_HEADING)]
     pub seal_keys: Vec<Key>,

@@ -161,6 +161,16 @@ async fn dev_catches_all_messages_without_setup_and_keeps_its_keys() {
 }
 
 #[tokio::test]
+async fn dev_starts_for_an_application_that_does_not_seal() {
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
+    let mut start = dev(&scratch, &[]);
+    start.env("DATABASE_URL", database.url()).env("POSTRIDER_SEAL_KEY", "none");
+    let running = Serve::of(&scratch, start).await;
+    assert_eq!(printed(&running, "POSTRIDER_SEAL_KEY "), "stays as it is");
+    running.terminate().await;
+}
+
+#[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn dev_shows_each_failure_once_until_the_delivery_succeeds() {
     let (scratch, database) = (temp_dir(), support::granted_database().await);

@@ -44,8 +44,12 @@ pub(super) fn build_serve_settings(
     }
 
     settings.allows_any_domain = true;
-    settings.seal_keys =
-        [key_in_folder(SEAL_KEY_FILE)].into_iter().chain(dev.seal_keys.iter().map(given_key)).collect();
+    let mut application_keys: Vec<Key> = dev.seal_keys.iter().map(given_key).collect();
+    // `none` says only that the application does not seal.
+    if application_keys.iter().all(Key::is_none) {
+        application_keys.clear();
+    }
+    settings.seal_keys = [key_in_folder(SEAL_KEY_FILE)].into_iter().chain(application_keys).collect();
     settings.link_keys = vec![key_in_folder(LINK_KEY_FILE)];
     settings.webhook_key = vec![key_in_folder(WEBHOOK_KEY_FILE)];
     settings.secrets = Some(folder.path(SECRETS_FOLDER));
