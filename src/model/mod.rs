@@ -22,6 +22,7 @@ pub(crate) mod query_options;
 pub(crate) mod quotes;
 pub(crate) mod receipt;
 pub(crate) mod receiver_signal;
+pub(crate) mod retry_risks;
 #[cfg(test)]
 pub(crate) mod scorecard;
 #[cfg(test)]

@@ -84,6 +84,7 @@ pub(crate) use self::inspect::search::{SearchIndex, SearchTerm};
 pub use self::inspect::short_id::{ShortId, find_by_ending};
 pub use self::inspect::why::Why;
 pub(crate) use self::operate::action_log::{BatchedAction, log_action};
+pub(crate) use self::operate::bulk::retry_batch;
 pub use self::operate::bulk::{Operated, cancel_all, retry_all};
 #[doc(hidden)]
 pub use self::operate::bulk_action::BulkAction;
@@ -146,7 +147,7 @@ pub(crate) use self::replicas::report::{
 pub use self::replicas::{Replica, Replicas, replicas};
 pub(crate) use self::rows::{interval, interval_text};
 pub(crate) use self::scheduler::MEDIUM_BODY_BYTES;
-pub(crate) use self::sql::{has_one_of_causes, was_cancelled_by_postrider};
+pub(crate) use self::sql::has_one_of_causes;
 pub use crate::model::hold::HoldKind;
 pub use crate::schema::{MigrateError, SchemaError, has_identity_schema, migration_sql, oldest_supported_server};
 #[doc(hidden)]

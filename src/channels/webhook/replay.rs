@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use super::{EndpointId, Webhook};
 use crate::queue::{
-    BatchedAction, InFlightPolicy, Operator, Period, cancel_by_ids, log_action, refresh_destinations, retry_all,
+    BatchedAction, InFlightPolicy, Operator, Period, cancel_by_ids, log_action, refresh_destinations, retry_batch,
 };
 
 /// How many messages one statement sends again.
@@ -42,7 +42,6 @@ const BATCH_SIZE: i64 = 1_000;
 ///     // Change its URL, also for the messages that wait.
 ///     let mut change = receivers::Change::<EndpointSettings>::default();
 ///     change.url = Some("https://hooks.acme.example/new".into());
-///     change.redirect_waiting = true;
 ///     receivers::change(&Endpoints, tx, &endpoint, &change, &post.address_policy(), by).await?;
 ///
 ///     // Send its failed messages again. Release it too if it is held, as it is after a 410.
@@ -216,7 +215,7 @@ async fn retry(
         let Some((last, selected_at)) = batch.last().copied() else { return Ok(retried) };
 
         let ids: Vec<DeliveryId> = batch.into_iter().map(|(id, _)| DeliveryId::from_uuid(id)).collect();
-        retried += retry_all(&mut *connection, &ids, selected_at, by).await?.done.len();
+        retried += retry_batch(&mut *connection, &ids, selected_at, by).await?.done.len();
         after = last;
     }
 }
@@ -280,9 +279,7 @@ pub async fn replay_accepted(
                      else postrider.enqueue(
                               channel => 'webhook', owner => $1, destination => (select e.url from endpoint e), payload => m.payload,
                               subject => m.subject, ordering_key => m.ordering_key, metadata => m.metadata,
-                              -- If the maximum age was lowered, the copy expires like its original. Only ten years are not refused.
-                              delay => case when m.delay >= (select c.max_age from postrider.channels c where c.name = 'webhook')
-                                            then interval '10 years' else greatest(m.delay, interval '0') end) is not null end
+                              delay => greatest(m.delay, interval '0')) is not null end
            from messages m
           where exists (select from endpoint)",
     )

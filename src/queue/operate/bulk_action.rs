@@ -4,26 +4,13 @@ use chrono::{DateTime, Utc};
 use postrider_actors::{DeliveryId, Status};
 use sqlx::PgConnection;
 
-use crate::queue::operate::bulk::{Operated, cancel_all, retry_all};
+use crate::queue::operate::bulk::{Operated, cancel_all, retry_batch};
 use crate::queue::operate::single::Operator;
 
-/// Retries or cancels the deliveries of a [selection](crate::queue::select), in batches that each commit by themselves:
-///
-/// ```no_run
-/// use postrider::queue::{self, BulkAction, Filter, Operator};
-///
-/// # async fn retry_failed(connection: &mut sqlx::PgConnection, by: &Operator) -> Result<usize, sqlx::Error> {
-/// let action = BulkAction::Retry;
-/// let selected = queue::select(connection, &Filter::default(), action.statuses(), 10_000).await?;
-/// let mut retried = 0;
-/// for batch in selected.ids.chunks(BulkAction::BATCH) {
-///     retried += action.perform(connection, batch, selected.at, by).await?.done.len();
-/// }
-/// # Ok(retried) }
-/// ```
+/// The action of a [plan](crate::queue::Plan), which changes its deliveries in batches that each commit by themselves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BulkAction {
-    /// Makes deliveries due again: [`retry_all`].
+    /// Makes deliveries due again: [`retry_all`](crate::queue::retry_all).
     Retry,
     /// Ends deliveries unsent: [`cancel_all`].
     Cancel,
@@ -93,14 +80,15 @@ impl BulkAction {
     pub const fn effect(self) -> &'static str {
         match self {
             Self::Retry => {
-                "They are sent again now, which cannot be taken back, and their maximum age starts over. Receivers may get \
-                 them twice, with the same ids. If a receiver has a new URL, they go there, and so do those behind them in order."
+                "They are sent again now, which cannot be taken back, and their maximum age starts over. Those with a delay \
+                 wait for its end. Receivers may get them twice, with the same ids. \
+                 If a receiver has a new URL, they go there, and so do those behind them in order."
             }
             Self::Cancel => "They are not sent. Those that are being sent may still arrive.",
         }
     }
 
-    /// Changes the deliveries of `batch`, except those that have changed since they were selected `at`.
+    /// Changes the planned deliveries of `batch`, except those that have changed since they were selected `at`.
     ///
     /// # Errors
     /// The database's. Nothing of this batch has changed then.
@@ -112,7 +100,7 @@ impl BulkAction {
         by: &Operator,
     ) -> Result<Operated, sqlx::Error> {
         match self {
-            Self::Retry => retry_all(connection, batch, at, by).await,
+            Self::Retry => retry_batch(connection, batch, at, by).await,
             Self::Cancel => cancel_all(connection, batch, at, by).await,
         }
     }

@@ -25,8 +25,10 @@ use crate::queue::sql::{has_one_of_causes, is_ready, key_times};
 
 /// The most deliveries that one call makes due.
 const BATCH_SIZE: i64 = 1000;
+/// The most batches that a redirect makes due.
+const MAX_REDIRECT_BATCHES: usize = 5;
 
-/// Like [`make_all_due`], for up to 1,000 deliveries, whether they were delayed or wait for a retry.
+/// Like [`make_all_due`], for up to 1,000 deliveries.
 ///
 /// # Errors
 /// The database failed; nothing was done.
@@ -41,8 +43,9 @@ pub async fn make_due(
     make_batch_due(connection, channel, owner, Waiting::All, None, DestinationChoice::Current, by).await
 }
 
-/// Makes one pending delivery due now, as [`make_all_due`] does for many. Returns false if neither it nor its owner
-/// waits for a time. Otherwise records a `delivery_made_due` event with the operator's name.
+/// Makes one pending delivery due now. Unlike [`make_all_due`], it also ends a delay that the delivery was recorded
+/// with. Returns false if neither it nor its owner waits for a time. Otherwise records a `delivery_made_due` event with
+/// the operator's name.
 ///
 /// # Errors
 /// There is no such delivery, it is not pending, or the database failed.
@@ -212,17 +215,28 @@ async fn find_outage_retries(
 /// Selects the waiting deliveries that [`make_all_due`] makes due.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Waiting {
-    /// All, also if they were delayed on purpose.
+    /// All that wait for a retry.
     All,
     /// Those that wait for a retry. With an error, only if the last attempt ended with it.
     Retries(Option<Reason>),
 }
 
-/// Makes deliveries of a channel due now, for `owner` or for all owners, in several transactions. Returns how many
+impl Waiting {
+    const fn error(self) -> Option<Reason> {
+        match self {
+            Self::All => None,
+            Self::Retries(error) => error,
+        }
+    }
+}
+
+/// Makes the retries of a channel due now, for `owner` or for all owners, in several transactions. Returns how many
 /// there were. It also ends the wait for a Retry-After, and a pause after failures. Attempts in flight continue, and
 /// deliveries behind others of their ordering key still wait for their turn. MAX_AGE does not start over. Skips
 /// deliveries that another session has locked. They go to the current URL of a registered receiver. Records
 /// `deliveries_made_due` events with the operator's name.
+///
+/// A delivery that was recorded with a delay keeps it. [`send_now`] sends such a delivery early.
 ///
 /// # Errors
 /// The database failed. Some may be due already.
@@ -248,18 +262,40 @@ pub async fn make_due_by_cause(
     causes: Option<&str>,
     by: &Operator,
 ) -> Result<u64, sqlx::Error> {
-    make_batches_due(connection, channel, owner, waiting, causes, DestinationChoice::Current, by).await
+    let filter = json!({ "error": waiting.error().map(|error| error.to_string()), "cause": causes });
+    let by = &by.with_action(BatchedAction::new().with_fields(json!({ "filter": filter })));
+    let mut made_due = 0;
+    loop {
+        let batch =
+            make_batch_due(&mut *connection, channel, owner, waiting, causes, DestinationChoice::Current, by).await?;
+        made_due += batch;
+        // Going on until nothing waits would never end if the receiver refuses them again at once.
+        if batch < BATCH_SIZE.unsigned_abs() {
+            return Ok(made_due);
+        }
+    }
 }
 
-/// Makes an owner's retries due after a redirect. The receiver's row may still have the old URL, so they keep theirs.
+/// Makes an owner's retries due in a redirect. The receiver's row may still have the old URL, so they keep theirs.
+///
+/// The caller's transaction must stay short, so this ends after [`MAX_REDIRECT_BATCHES`]. The other retries keep their
+/// backoff.
 pub(crate) async fn make_redirected_due(
     connection: &mut PgConnection,
     channel: &ChannelName,
     owner: &str,
     by: &Operator,
-) -> Result<u64, sqlx::Error> {
-    make_batches_due(connection, channel, Some(owner), Waiting::Retries(None), None, DestinationChoice::Unchanged, by)
-        .await
+) -> Result<(), sqlx::Error> {
+    let by = &by.with_action(BatchedAction::new());
+    let causes = None;
+    for _ in 0..MAX_REDIRECT_BATCHES {
+        let url = DestinationChoice::Unchanged;
+        let batch = make_batch_due(connection, channel, Some(owner), Waiting::All, causes, url, by).await?;
+        if batch < BATCH_SIZE.unsigned_abs() {
+            break;
+        }
+    }
+    Ok(())
 }
 
 /// The destination of the deliveries that are made due.
@@ -268,29 +304,6 @@ enum DestinationChoice {
     /// That of their receiver.
     Current,
     Unchanged,
-}
-
-async fn make_batches_due(
-    connection: &mut PgConnection,
-    channel: &ChannelName,
-    owner: Option<&str>,
-    waiting: Waiting,
-    causes: Option<&str>,
-    url: DestinationChoice,
-    by: &Operator,
-) -> Result<u64, sqlx::Error> {
-    let error = if let Waiting::Retries(error) = waiting { error } else { None };
-    let filter = json!({ "error": error.map(|error| error.to_string()), "cause": causes });
-    let by = &by.with_action(BatchedAction::new().with_fields(json!({ "filter": filter })));
-    let mut made_due = 0;
-    loop {
-        let batch = make_batch_due(&mut *connection, channel, owner, waiting, causes, url, by).await?;
-        made_due += batch;
-        // Going on until nothing waits would never end if the receiver refuses them again at once.
-        if batch < BATCH_SIZE.unsigned_abs() {
-            return Ok(made_due);
-        }
-    }
 }
 
 async fn make_batch_due(
@@ -302,12 +315,8 @@ async fn make_batch_due(
     url: DestinationChoice,
     by: &Operator,
 ) -> Result<u64, sqlx::Error> {
-    let (only_retries, error) = match waiting {
-        Waiting::All => (false, None),
-        Waiting::Retries(error) => (true, error),
-    };
-    let error = error.map(|error| error.to_string());
-    let selection = WaitSelection { channel, owner, only_retries, error, causes };
+    let error = waiting.error().map(|error| error.to_string());
+    let selection = WaitSelection { channel, owner, error, causes };
 
     let mut transaction = Connection::begin(connection).await?;
     let waits_ended = end_lane_waits(&mut transaction, &selection).await?;
@@ -331,7 +340,6 @@ async fn make_batch_due(
 struct WaitSelection<'a> {
     channel: &'a ChannelName,
     owner: Option<&'a str>,
-    only_retries: bool,
     error: Option<String>,
     causes: Option<&'a str>,
 }
@@ -369,10 +377,11 @@ async fn end_lane_waits(transaction: &mut PgConnection, selection: &WaitSelectio
     Ok(ended.rows_affected())
 }
 
-/// Makes up to [`BATCH_SIZE`] deliveries due, and returns their ids.
+/// Makes up to [`BATCH_SIZE`] deliveries due, and returns their ids. A delivery without an error has had no attempt, so
+/// it waits for its caller's delay.
 ///
 /// `$3` is the size of the batch. The other parameters are the fields of `selection`: `$1` the channel, `$2` the owner,
-/// `$4` whether only retries count, `$5` their error and `$6` the causes.
+/// `$4` the error and `$5` the causes.
 async fn end_delivery_waits(
     transaction: &mut PgConnection,
     selection: &WaitSelection<'_>,
@@ -384,8 +393,8 @@ async fn end_delivery_waits(
                left join postrider.delivery_orderings k on k.channel = d.channel and k.ordering_key = d.ordering_key
               cross join lateral ", key_times!(), " o
               where d.channel = $1 and ($2::text is null or d.owner = $2)
-                and (not $4 or (d.last_error is not null and ($5::text is null or d.last_error = $5)))
-                and ($6::text is null or ", has_one_of_causes!("$6"), ")
+                and d.last_error is not null and ($4::text is null or d.last_error = $4)
+                and ($5::text is null or ", has_one_of_causes!("$5"), ")
                 -- Planner hint: `<> 'succeeded'` repeats the condition of the index deliveries_by_owner.
                 and d.status = 'pending' and d.status <> 'succeeded' and d.claim_token is null
                 and d.due_at > greatest(pg_catalog.statement_timestamp(), o.held_until)
@@ -401,7 +410,6 @@ async fn end_delivery_waits(
     .bind(selection.channel.as_str())
     .bind(selection.owner)
     .bind(BATCH_SIZE)
-    .bind(selection.only_retries)
     .bind(&selection.error)
     .bind(selection.causes)
     .persistent(false)

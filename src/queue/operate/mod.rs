@@ -11,6 +11,7 @@ pub(crate) mod purge;
 pub(super) mod redirect;
 pub(super) mod relocate;
 mod retry;
+pub(crate) mod retry_risk;
 pub(super) mod select;
 pub(super) mod single;
 #[cfg(feature = "http")]

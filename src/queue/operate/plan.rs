@@ -14,7 +14,7 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use crate::queue::connection::session::database_now;
-use crate::queue::inspect::search::DeliverySearch;
+use crate::queue::inspect::search::{DeliverySearch, SearchTerm};
 use crate::queue::operate::action_log::BatchedAction;
 use crate::queue::operate::bulk::Operated;
 use crate::queue::operate::bulk_action::BulkAction;
@@ -256,6 +256,17 @@ impl BulkPlanner {
         plan.warnings.retain(|remark| remark.count > 0);
         plan.left_out.retain(|remark| remark.count > 0);
         Ok(plan)
+    }
+
+    /// Like [`plan`](Self::plan), for the deliveries with these ids.
+    pub(crate) async fn plan_ids(
+        &self,
+        connection: &mut PgConnection,
+        ids: &[DeliveryId],
+    ) -> Result<Plan, sqlx::Error> {
+        let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
+        let search = DeliverySearch::default().with_term(SearchTerm::without_index("d.id = any ($0::uuid[])", ids));
+        self.plan(connection, &search).await
     }
 
     /// An SQL expression for the marks of a delivery: the sum of the bits of the rules that it matches.

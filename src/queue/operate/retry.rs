@@ -11,6 +11,9 @@ use crate::queue::operate::single::Operator;
 /// that were erased or that another session has locked, and those whose status has changed since `selected_at`.
 /// Each goes to the current destination of its receiver.
 ///
+/// With `selected_at`, this is a retry of many, whose operator has not looked at each. So a delivery keeps the rest of
+/// its delay if it was cancelled before its first attempt, and its own maximum age if that had not passed by then.
+///
 /// A retried delivery loses its dedup key, so that it suppresses no new one. `dedup_after` keeps a digest of the key,
 /// so that a later plan can still find the mail's predecessors and successors.
 pub(super) async fn retry_by_ids(
@@ -21,7 +24,10 @@ pub(super) async fn retry_by_ids(
 ) -> Result<Vec<Uuid>, sqlx::Error> {
     let retried: Vec<Uuid> = sqlx::query_scalar(
         "with chosen as materialized (
-             select d.id
+             select d.id,
+                    greatest(pg_catalog.statement_timestamp(),
+                             case when $2::timestamptz is not null and d.status = 'cancelled' and d.attempt = 0
+                                       and d.history is null then d.due_at end) as due_at
                from postrider.deliveries d
               where d.id = any ($1) and ($2::timestamptz is null or d.status_since <= $2)
                 and (d.status = 'failed' or (d.status = 'cancelled' and d.ordering_key is null)) and d.erased_at is null
@@ -30,9 +36,10 @@ pub(super) async fn retry_by_ids(
               -- A cancel from before the retry must not undo it.
               overruled as (delete from postrider.postponed_cancels p using chosen c where p.delivery = c.id)
          update postrider.deliveries d
-            set status = 'pending', status_since = pg_catalog.statement_timestamp(), due_at = pg_catalog.statement_timestamp(),
-                ready_at = pg_catalog.statement_timestamp(), claimable = true, claim_token = null, attempts_at_retry = d.attempt,
-                dedup_key = null, dedup_after = coalesce(postrider.name_digest(name => d.dedup_key), d.dedup_after), expires_at = null,
+            set status = 'pending', status_since = c.due_at, due_at = c.due_at, ready_at = c.due_at,
+                expires_at = case when d.expires_at > $2 then d.expires_at end,
+                claimable = true, claim_token = null, attempts_at_retry = d.attempt,
+                dedup_key = null, dedup_after = coalesce(postrider.name_digest(name => d.dedup_key), d.dedup_after),
                 was_brought_forward = false, regular_retry_at = null, relay = null, provider_message_id = null
            from chosen c
           where d.id = c.id

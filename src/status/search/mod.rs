@@ -36,10 +36,11 @@ use uuid::Uuid;
 #[cfg(feature = "http")]
 pub(crate) use self::candidates::is_stored_value;
 pub use self::interpretation::{Interpretation, interpret};
-pub use self::selection::{PlanRequest, RetryRisk};
+pub use self::selection::PlanRequest;
 use crate::channels::about::event_type_sql;
 use crate::channels::{logout, scim, ssf, webhook};
 use crate::identity::{RecipientIdentifiers, address_spellings};
+pub use crate::queue::operate::retry_risk::RetryRisk;
 use crate::queue::{self, DeliverySearch, Filter, Period, SearchTerm};
 use crate::receivers::{self, Receiver};
 

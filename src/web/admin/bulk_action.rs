@@ -117,7 +117,7 @@ async fn store_plan_from_legacy_form(ActionRequest { context, form, .. }: &Actio
         return Err(PageError::NotConfirmed);
     }
 
-    let plan_request = PlanRequest { action, include: &RetryRisk::ALL, time_budget: PLANNING_TIME_BUDGET };
+    let plan_request = PlanRequest { action, include: &[], time_budget: PLANNING_TIME_BUDGET };
     let mut connection = context.connection().await?;
     let elapsed =
         (queue::database_now(&mut connection).await? - at).to_std().map_err(|_| PageError::MalformedField("at"))?;

@@ -56,20 +56,43 @@ enum PlanAction {
     Cancel,
 }
 
+/// `replaced`: a newer message has replaced them. `ended`: Postrider itself has cancelled them for another reason.
 /// `expired`: deliveries past their own maximum age. `bounced`: mail that was refused for good.
 #[derive(Clone, Copy, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 enum DoubtfulDeliveries {
     Expired,
     Bounced,
+    Replaced,
+    Ended,
 }
 
-/// `replaced`: a newer message has replaced them. `ended`: Postrider itself has cancelled them for another reason.
+impl From<DoubtfulDeliveries> for RetryRisk {
+    fn from(kind: DoubtfulDeliveries) -> Self {
+        match kind {
+            DoubtfulDeliveries::Expired => Self::Expired,
+            DoubtfulDeliveries::Bounced => Self::Bounced,
+            DoubtfulDeliveries::Replaced => Self::Replaced,
+            DoubtfulDeliveries::Ended => Self::Ended,
+        }
+    }
+}
+
+/// Two of the kinds of `DoubtfulDeliveries`.
 #[derive(Clone, Copy, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 enum ObsoleteDeliveries {
     Replaced,
     Ended,
+}
+
+impl From<ObsoleteDeliveries> for RetryRisk {
+    fn from(kind: ObsoleteDeliveries) -> Self {
+        match kind {
+            ObsoleteDeliveries::Replaced => Self::Replaced,
+            ObsoleteDeliveries::Ended => Self::Ended,
+        }
+    }
 }
 
 #[derive(Deserialize, ToSchema)]
@@ -80,7 +103,7 @@ struct NewPlan {
     ids: Option<Vec<Uuid>>,
     /// A retry leaves out these kinds unless they are named here.
     include: Option<Vec<DoubtfulDeliveries>>,
-    /// A retry includes these kinds, with a warning, unless they are named here.
+    /// A retry leaves out these kinds even if `include` names them.
     leave_out: Option<Vec<ObsoleteDeliveries>>,
 }
 
@@ -166,18 +189,9 @@ async fn add(
         PlanAction::Cancel => BulkAction::Cancel,
     };
 
-    let doubtful_to_risk = |kind| match kind {
-        DoubtfulDeliveries::Expired => RetryRisk::Expired,
-        DoubtfulDeliveries::Bounced => RetryRisk::Bounced,
-    };
-    let obsolete_to_risk = |kind| match kind {
-        ObsoleteDeliveries::Replaced => RetryRisk::Replaced,
-        ObsoleteDeliveries::Ended => RetryRisk::Ended,
-    };
-    let left_out: Vec<RetryRisk> = new.leave_out.into_iter().flatten().map(obsolete_to_risk).collect();
-    // Clients of earlier releases retry these two kinds without naming them.
-    let include = [RetryRisk::Replaced, RetryRisk::Ended].into_iter().filter(|kind| !left_out.contains(kind));
-    let include: Vec<RetryRisk> = include.chain(new.include.into_iter().flatten().map(doubtful_to_risk)).collect();
+    let left_out: Vec<RetryRisk> = new.leave_out.into_iter().flatten().map(RetryRisk::from).collect();
+    let mut include: Vec<RetryRisk> = new.include.into_iter().flatten().map(RetryRisk::from).collect();
+    include.retain(|kind| !left_out.contains(kind));
 
     let plan_request = PlanRequest { action, include: &include, time_budget: REQUEST_TIME_BUDGET };
     let mut connection = context.connect().await?;

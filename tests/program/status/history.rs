@@ -128,7 +128,7 @@ async fn a_bulk_action_is_one_entry_with_filter_result_and_receivers() {
     assert_eq!(words, ["retried 1099 of 1100 planned deliveries", &single, "cancelled 1101 deliveries"]);
     assert_eq!(acts[0]["payload"]["filter"], json!({ "customer": "acme", "status": "cancelled" }));
 
-    site.sql("update postrider.deliveries set due_at = now() + '1h', ready_at = now() + '1h' where status = 'pending'")
+    site.sql("update postrider.deliveries set last_error = '503', due_at = now() + '1h', ready_at = now() + '1h' where status = 'pending'")
         .await;
     site.run(&["deliveries", "make-due", "--channel", "webhook", "--owner", "acme", "--by", "kim"]).await.ok();
     site.run(&["deliveries", "move", "webhook", "email", "--yes", "--by", "kim"]).await.ok();

@@ -25,7 +25,9 @@ const NEW_URLS: &str = "
 const CHANNELS: [&str; 3] = ["backchannel_logout", "ssf_push", "webhook"];
 
 async fn paths_when_made_due(connection: &mut PgConnection, channel: &str) -> Vec<String> {
-    execute(connection, "update postrider.deliveries set due_at = now() + '1 h', ready_at = now() + '1 h'").await;
+    let back_off =
+        "update postrider.deliveries set last_error = '503', due_at = now() + '1 h', ready_at = now() + '1 h'";
+    execute(connection, back_off).await;
     queue::make_all_due(connection, &name(channel), None, Waiting::All, &operator()).await.unwrap();
     let paths = "select split_part(destination, '/', 4) from postrider.deliveries where channel = $1 order by 1";
     sqlx::query_scalar(paths).bind(channel).fetch_all(connection).await.unwrap()

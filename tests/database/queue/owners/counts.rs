@@ -29,29 +29,36 @@ async fn a_delayed_delivery_waits_its_time_and_says_so() {
 }
 
 #[tokio::test]
-async fn make_due_affects_only_the_given_owners_deliveries() {
+async fn make_due_ends_only_the_given_owners_backoffs_and_send_now_ends_a_delay() {
     let postgres = postgres().await;
     let later = |owner: &str| delivery(owner, "one").after(HOUR / 2);
-    let retried = postgres.ask("laws", vec![delivery("ann", "one")]).await[0];
-    let attempt = postgres.claim("laws").await.remove(0);
-    let wait = Verdict::Retry { reason: Reason::Timeout, wait: HOUR / 2, owner_waits: None };
-    assert_eq!(postgres.end(&attempt, wait).await, Settled::Recorded(Status::Pending));
+    let ordered = || delivery("ann", "one").ordered_by("key").unwrap();
+    let retried = postgres.ask("laws", vec![delivery("ann", "one"), delivery("bob", "one")]).await;
+    let key = postgres.ask("laws", vec![ordered(), ordered()]).await;
+    for attempt in postgres.claim("laws").await {
+        let wait = Verdict::Retry { reason: Reason::Timeout, wait: HOUR / 2, owner_waits: None };
+        assert_eq!(postgres.end(&attempt, wait).await, Settled::Recorded(Status::Pending));
+    }
     let delayed = postgres.ask("laws", vec![later("ann"), later("bob")]).await;
-    let key = postgres
-        .ask("laws", vec![later("ann").ordered_by("key").unwrap(), later("ann").ordered_by("key").unwrap()])
-        .await;
     assert_eq!(postgres.claimed("laws").await, []);
 
-    assert_eq!(make_due(&postgres, Some("ann")).await, 4);
+    assert_eq!(make_due(&postgres, Some("ann")).await, 2);
     assert_eq!(make_due(&postgres, Some("ann")).await, 0);
     let leases = postgres.claim("laws").await;
     let mut claimed: Vec<_> = leases.iter().map(|lease| lease.delivery.id).collect();
     claimed.sort();
-    assert_eq!(claimed, [retried, delayed[0], key[0]], "one delivery of a key at a time");
+    assert_eq!(claimed, [retried[0], key[0]], "one delivery of a key at a time");
     let head = leases.iter().find(|lease| lease.delivery.id == key[0]).unwrap();
     assert_eq!(postgres.end(head, Verdict::Succeeded).await, Settled::Recorded(Status::Succeeded));
-    assert_eq!(postgres.claimed("laws").await, [key[1]], "it was made due too");
-    assert_eq!(make_due(&postgres, None).await, 1);
+    assert_eq!(postgres.claimed("laws").await, [key[1]]);
+
+    let connection = &mut postgres.connect().await;
+    assert_eq!(
+        queue::make_all_due(connection, &name("laws"), None, queue::Waiting::All, &operator()).await.unwrap(),
+        1
+    );
+    assert_eq!(postgres.claimed("laws").await, [retried[1]]);
+    assert!(queue::send_now(connection, delayed[1], &operator()).await.unwrap());
     assert_eq!(postgres.claimed("laws").await, [delayed[1]]);
 }
 

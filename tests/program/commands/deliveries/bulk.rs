@@ -146,7 +146,7 @@ async fn a_bulk_cancel_on_a_terminal_asks_for_confirmation() {
 }
 
 #[tokio::test]
-async fn owners_are_listed_and_what_waits_for_one_is_made_due() {
+async fn owners_are_listed_and_make_due_ends_the_backoffs_of_one_but_no_delay() {
     let database = failed(4).await;
     let table = deliveries(&database, "owners --channel email").await.ok();
     let rows: Vec<Vec<&str>> = table.lines().map(|line| line.split_whitespace().collect()).collect();
@@ -156,6 +156,8 @@ async fn owners_are_listed_and_what_waits_for_one_is_made_due() {
     let counts = serde_json::json!([{ "status": "failed", "deliveries": 4, "subjects": 3, "capped": false }]);
     assert_eq!(json, serde_json::json!([{ "owner": "bob", "counts": counts }]));
 
+    assert_eq!(deliveries(&database, "make-due --channel email --owner cat").await.ok(), "0 due now\n", "a delay");
+    database.execute("update postrider.deliveries set attempt = 1, last_error = '451' where owner = 'cat'").await;
     assert_eq!(deliveries(&database, "make-due --channel email --owner cat").await.ok(), "1 due now\n");
     assert_eq!(deliveries(&database, "make-due --channel email --owner cat").await.ok(), "0 due now\n");
     let listed = deliveries(&database, "list --owner cat --json").await.json();

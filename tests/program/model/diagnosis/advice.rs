@@ -91,9 +91,9 @@ impl Stage {
             return Err("it needs no action, but has a command".into());
         }
         let printed = printed.iter().find(|line| line.starts_with(verb)).ok_or(format!("it does not advise {verb}"))?;
-        // These flags stand for a person who confirms at a terminal.
+        // This flag stands for a person who confirms at a terminal.
         let confirmation = match verb {
-            "retry" if printed.contains("--") => " --yes --leave-out replaced,ended,expired,bounced",
+            "retry" if printed.contains("--") => " --yes",
             "cancel" => " --yes",
             _ => "",
         };

@@ -10,7 +10,7 @@ async fn stage_refusals(page: &Page, status: &str, code: u16) {
                                     reference => case when n <= 2 then 'smtp_all' end)
            from generate_series(1, 5) n;
          update postrider.deliveries
-            set status = '{status}', last_error = '{code}', attempt = 1,
+            set status = '{status}', last_error = '{code}', attempt = 1, status_since = now(),
                 history = array[concat_ws(' ', 1, (extract(epoch from now()) * 1000)::bigint, 5, 'retried a {code}',
                                           metadata ->> 'reference')]"
     ))

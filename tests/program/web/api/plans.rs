@@ -5,7 +5,8 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use postrider::internal::search::{Criteria, PlanRequest, RetryRisk};
-use postrider::queue::BulkAction;
+use postrider::queue::{self, BulkAction, Filter, Operator};
+use postrider_actors::Status;
 use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, PgConnection};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -33,8 +34,6 @@ enum Way {
 }
 
 const WAYS: [Way; 3] = [Way::Page, Way::Api, Way::Prompt];
-/// The kinds that the API includes unless it is told to leave them out.
-const OBSOLETE: [&str; 2] = ["replaced", "ended"];
 
 /// A plan that waits for its confirmation.
 struct Asked {
@@ -132,10 +131,7 @@ impl Desk {
                 (number_after(&page, "name=\"count\" value=\""), page.clone(), plan_in(&page).to_owned(), None)
             }
             Way::Api => {
-                let (obsolete, doubtful): (Vec<&str>, Vec<&str>) =
-                    include.iter().partition(|kind| OBSOLETE.contains(kind));
-                let leave_out = Vec::from_iter(OBSOLETE.into_iter().filter(|kind| !obsolete.contains(kind)));
-                let body = json!({ "action": action, "include": doubtful, "leave_out": leave_out });
+                let body = json!({ "action": action, "include": include });
                 let plan = self.api(0).send(&format!("POST /plans?{name}={value}"), body).await.is(201);
                 let count = plan["deliveries"].as_u64().unwrap() as usize;
                 (count, plan.to_string(), plan["id"].as_str().unwrap().to_owned(), None)
@@ -272,7 +268,7 @@ const FAILURES: &str = r#"values ('plain', 'timeout', '{}', null, null), ('login
     ('erased', 'expired', '{}', '2020-01-01', '2020-01-01')"#;
 
 #[tokio::test]
-async fn a_retry_leaves_out_expired_bounced_and_erased_mail_unless_asked_but_a_script_retries_as_before() {
+async fn a_retry_leaves_out_expired_bounced_and_erased_mail_unless_asked_also_in_a_script() {
     let desk = Desk::new().await;
     let cases =
         [(&[][..], "login plain"), (&["bounced"], "bounced login plain"), (&["expired"], "expired login plain")];
@@ -293,13 +289,24 @@ async fn a_retry_leaves_out_expired_bounced_and_erased_mail_unless_asked_but_a_s
     let retry =
         async |flags: &[&str]| desk.site.run(&[&["deliveries", "retry", "--status", "failed"], flags].concat()).await;
     assert_eq!(retry(&["--dry-run", "--leave-out", "expired,bounced"]).await.ok(), "would retry 2 deliveries\n");
-    assert_eq!(retry(&["--dry-run"]).await.ok(), "would retry 4 deliveries\n");
-    let script = retry(&["--yes"]).await;
+    for (flags, count) in [
+        (&[][..], 2),
+        (&["--leave-out", "expired"], 2),
+        (&["--leave-out", "bounced"], 2),
+        (&["--include", "expired"], 3),
+        (&["--include", "expired,bounced", "--leave-out", "bounced"], 3),
+    ] {
+        let said = retry(&[&["--dry-run"], flags].concat()).await.ok();
+        assert_eq!(said, format!("would retry {count} deliveries\n"), "{flags:?}");
+    }
+    assert_eq!(retry(&["--yes"]).await.ok(), "retried 2 deliveries\n");
+    assert_eq!(desk.owners("pending").await, "login plain");
+    let script = retry(&["--yes", "--include", "expired,bounced"]).await;
     assert!(
         script.stderr.contains("warning: Expired: 1.") && script.stderr.contains("left out: Erased: 1."),
         "{script:?}"
     );
-    assert_eq!((script.ok().as_str(), desk.owners("failed").await.as_str()), ("retried 4 deliveries\n", "erased"));
+    assert_eq!((script.ok().as_str(), desk.owners("failed").await.as_str()), ("retried 2 deliveries\n", "erased"));
     let erased = desk.site.sql("select id from postrider.deliveries where owner = 'erased'").await;
     assert!(!desk.replicas[0].get(&format!("/admin/deliveries/{erased}")).await.2.contains("Retry now"));
 }
@@ -337,7 +344,7 @@ impl Desk {
 }
 
 #[tokio::test]
-async fn undoing_a_cancel_leaves_out_what_postrider_ended_but_a_script_retries_as_before() {
+async fn undoing_a_cancel_leaves_out_what_postrider_ended_also_in_a_script() {
     let desk = Desk::new().await;
     let cases = [(&[][..], "new by-hand"), (&["replaced"], "old new by-hand"), (&["ended"], "new by-hand removed")];
     for (way, (include, retried)) in WAYS.into_iter().flat_map(|way| cases.map(|case| (way, case))) {
@@ -355,17 +362,121 @@ async fn undoing_a_cancel_leaves_out_what_postrider_ended_but_a_script_retries_a
     }
 
     desk.cancel_in_every_way().await;
-    let plan =
-        desk.api(0).send("POST /plans?status=cancelled", json!({ "action": "retry", "include": ["bounced"] })).await;
-    assert_eq!(plan.is(201)["deliveries"], 4);
+    for (body, count) in [
+        (json!({ "action": "retry", "include": ["bounced"] }), 2),
+        (json!({ "action": "retry", "leave_out": ["replaced"] }), 2),
+        (json!({ "action": "retry", "include": ["replaced", "ended"], "leave_out": ["ended"] }), 3),
+    ] {
+        let plan = desk.api(0).send("POST /plans?status=cancelled", body.clone()).await;
+        assert_eq!(plan.is(201)["deliveries"], count, "{body}");
+    }
     let retry = async |flags: &[&str]| {
         desk.site.run(&[&["deliveries", "retry", "--status", "cancelled"], flags].concat()).await
     };
     assert_eq!(retry(&["--dry-run", "--leave-out", "replaced,ended"]).await.ok(), "would retry 2 deliveries\n");
-    assert_eq!(retry(&["--dry-run", "--include", "expired"]).await.ok(), "would retry 4 deliveries\n");
+    assert_eq!(retry(&["--dry-run", "--include", "expired"]).await.ok(), "would retry 2 deliveries\n");
     let script = retry(&["--yes"]).await;
+    assert!(script.stderr.contains("left out: Replaced: 1."), "{script:?}");
+    assert_eq!(desk.waiting().await, "new by-hand");
+    let script = retry(&["--yes", "--include", "replaced,ended"]).await;
     assert!(script.stderr.contains("warning: Replaced: 1."), "{script:?}");
     assert_eq!(desk.waiting().await, "old new by-hand removed");
+}
+
+#[tokio::test]
+async fn a_bulk_retry_in_rust_leaves_out_the_same_deliveries() {
+    let desk = Desk::new().await;
+    desk.cancel_in_every_way().await;
+    desk.fail(FAILURES).await;
+
+    let connection = &mut desk.site.database.connect().await;
+    let all = queue::select(connection, &Filter::default(), &[Status::Failed, Status::Cancelled], 100).await.unwrap();
+    let retried = queue::retry_all(connection, &all.ids, all.at, &Operator::new("kim").unwrap()).await.unwrap();
+
+    let mut waiting = Vec::from_iter(desk.waiting().await.split(' ').map(str::to_owned));
+    waiting.sort();
+    assert_eq!((all.ids.len(), retried.done.len()), (9, 4));
+    assert_eq!(waiting, ["by-hand", "login", "new", "plain"]);
+}
+
+#[tokio::test]
+async fn undoing_a_cancel_keeps_the_delay_and_the_own_maximum_age_of_a_message() {
+    let site = ApiServer::new().await;
+    site.sql(
+        "select postrider.send_mail('{ada@rcpt.example}', 'Reminder', '1', delay => '20 days');
+         select postrider.send_mail('{ada@rcpt.example}', 'Code', '1', max_age => '30 minutes')",
+    )
+    .await;
+    let times = "select string_agg(concat_ws(' ', status, due_at > now() + '19 days', status_since > now() + '19 days',
+                                             expires_at < now() + '30 minutes'), ', ' order by id)
+                   from postrider.deliveries";
+    assert_eq!(site.sql(times).await, "pending t t, pending f f t");
+
+    assert_eq!(
+        site.run(&["deliveries", "cancel", "--channel", "email", "--yes"]).await.ok(),
+        "cancelled 2 deliveries\n"
+    );
+    site.run(&["deliveries", "retry", "--status", "cancelled", "--yes"]).await.ok();
+    assert_eq!(site.sql(times).await, "pending t t, pending f f t");
+}
+
+/// Each case is a subject with its events. A mark behind an event says how it has ended, and no mark that it arrived:
+/// `!` refused, `~` refused eight days ago, `#` expired at the head of its key, `.` still waiting.
+#[tokio::test]
+async fn a_retry_leaves_out_a_security_event_about_an_account_whose_state_has_changed_again() {
+    let site = ApiServer::new().await;
+    site.sql(
+        "insert into postrider_identity.event_streams (id, receiver, audience, method, endpoint, events)
+         values (gen_random_uuid(), 'wiki', 'wiki', 'push', 'https://wiki.example/events',
+                 '{account-enabled,account-disabled,account-purged,session-revoked}')",
+    )
+    .await;
+    let cases = [
+        ("leaver", "account-enabled! account-disabled", ""),
+        ("returner", "account-disabled! account-enabled", ""),
+        ("purged", "account-enabled! account-purged", ""),
+        ("both-refused", "account-enabled! account-disabled!", "account-disabled"),
+        ("latest", "account-disabled account-enabled! session-revoked", "account-enabled"),
+        ("disabled-and-purged", "account-disabled! account-purged", "account-disabled"),
+        ("revoked", "session-revoked! account-disabled", "session-revoked"),
+        ("successor-deleted", "account-enabled~", ""),
+        ("old-leaver", "account-disabled~", "account-disabled"),
+        ("blocked", "account-enabled# account-disabled.", "account-enabled account-disabled"),
+    ];
+    for (subject, events, _) in cases {
+        for marked in events.split(' ') {
+            let event = marked.trim_end_matches(['!', '~', '#', '.']);
+            let refused =
+                "status = 'failed', last_error = '400', ordering_key = null, ordinal = null, claimable = true";
+            let end = match &marked[event.len()..] {
+                "!" => refused.to_owned(),
+                "~" => format!("{refused}, created_at = now() - interval '8 days'"),
+                "#" => "status = 'failed', last_error = 'expired'".to_owned(),
+                "." => "status = 'pending'".to_owned(),
+                _ => "status = 'succeeded'".to_owned(),
+            };
+            site.sql(&format!(
+                "select postrider.tell_streams('{event}', '{subject}');
+                 update postrider.deliveries set {end}, metadata = '{{\"reference\": \"{event}\"}}'
+                  where id = any (postrider.last_delivery_ids())"
+            ))
+            .await;
+        }
+    }
+    // Another stream's later event replaces nothing.
+    site.sql(
+        r#"select postrider.enqueue('ssf_push', 'other', 'd', '{"event": {"account_disabled": {}}}', 'latest');
+           update postrider.deliveries set status = 'succeeded' where owner = 'other'"#,
+    )
+    .await;
+
+    let retried = site.run(&["deliveries", "retry", "--channel", "ssf_push", "--yes"]).await;
+    assert!(retried.stderr.contains("left out: Replaced: 5."), "{retried:?}");
+    for (subject, _, expected) in cases {
+        let waiting = "select string_agg(metadata ->> 'reference', ' ' order by id) from postrider.deliveries";
+        let waiting = site.sql(&format!("{waiting} where status = 'pending' and subject = '{subject}'")).await;
+        assert_eq!(waiting, expected, "{subject}");
+    }
 }
 
 #[tokio::test]
@@ -431,6 +542,7 @@ async fn a_retry_of_one_replaced_code_asks_first_but_a_script_is_only_warned() {
     let (question, terminal) = desk.prompt(&format!("retry {old}")).await;
     assert!(question.contains(warning) && !answer(terminal, "n").await.0, "{question}");
     assert_eq!(desk.waiting().await, "");
+    assert_eq!(desk.site.run(&["deliveries", "retry", &old, "--dry-run"]).await.ok(), "would retry 1 delivery\n");
     let script = desk.site.run(&["deliveries", "retry", &old]).await;
     assert!(script.stderr.contains(warning), "{script:?}");
     assert_eq!(desk.waiting().await, "old");
@@ -561,11 +673,12 @@ async fn the_form_of_an_earlier_release_works_unless_more_match_than_it_confirms
     desk.fail(FAILURES).await;
     let at = desk.site.sql("select replace(to_json(clock_timestamp()) #>> '{}', '+', '%2B')").await;
     desk.fail("values ('late', 'timeout', '{}', null, null)").await;
-    let (status, _, page) = desk.post("/operations", &format!("act=retry-all&channel=email&count=3&at={at}")).await;
-    assert!(status == 409 && page.contains("4 deliveries match now, and you confirmed 3"), "{page}");
+    let (status, _, page) = desk.post("/operations", &format!("act=retry-all&channel=email&count=1&at={at}")).await;
+    assert!(status == 409 && page.contains("2 deliveries match now, and you confirmed 1"), "{page}");
     assert_eq!(desk.owners("pending").await, "");
     desk.post("/operations", &format!("act=retry-all&channel=email&count=5&at={at}")).await;
-    eventually(TIMEOUT, "they are retried", async || desk.owners("failed").await == "erased late").await;
+    eventually(TIMEOUT, "they are retried", async || desk.owners("failed").await == "bounced erased expired late")
+        .await;
 }
 
 #[tokio::test]

@@ -41,12 +41,10 @@ pub(crate) struct BulkArguments {
 #[derive(Debug, Default, Args)]
 pub(crate) struct RetryKindArguments {
     /// Also retry these kinds of deliveries: replaced (by a newer message), ended (cancelled by Postrider), expired
-    /// (past their own max_age), bounced (mail that was refused permanently). By default, a retry that asks for
-    /// confirmation leaves them out.
+    /// (past their own max_age), bounced (mail that was refused permanently). By default, a retry leaves them out.
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
     include: Vec<RetryRisk>,
-    /// Do not retry these kinds of deliveries (see --include). By default, a retry with --yes or --dry-run includes
-    /// them.
+    /// Leave these kinds out even if --include names them.
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
     leave_out: Vec<RetryRisk>,
 }
@@ -56,19 +54,8 @@ impl RetryKindArguments {
         !self.include.is_empty() || !self.leave_out.is_empty()
     }
 
-    /// Scripts of earlier releases retry all kinds, so only a person who is asked gets the cautious default.
-    fn included_kinds(&self, is_interactive: bool) -> Vec<RetryRisk> {
-        let named = |kind| match (self.leave_out.contains(&kind), self.include.contains(&kind)) {
-            (false, false) => None,
-            (is_left_out, _) => Some(!is_left_out),
-        };
-        // In released commands, a flag that names one of these two kinds does the opposite with the other.
-        let implied = |kind| match kind {
-            RetryRisk::Expired => named(RetryRisk::Bounced).map(|is_included| !is_included),
-            RetryRisk::Bounced => named(RetryRisk::Expired).map(|is_included| !is_included),
-            RetryRisk::Replaced | RetryRisk::Ended => None,
-        };
-        RetryRisk::ALL.into_iter().filter(|kind| named(*kind).or(implied(*kind)).unwrap_or(!is_interactive)).collect()
+    fn included_kinds(&self) -> Vec<RetryRisk> {
+        self.include.iter().copied().filter(|kind| !self.leave_out.contains(kind)).collect()
     }
 }
 
@@ -106,7 +93,9 @@ pub(super) async fn run(
     }
 
     let is_interactive = arguments.is_interactive();
-    let include = kinds.included_kinds(is_interactive);
+    // The retry of one named delivery only warns, so its dry run must not leave it out.
+    let names_one = arguments.ids.len() == 1 && !kinds.is_given();
+    let include = if names_one { RetryRisk::ALL.to_vec() } else { kinds.included_kinds() };
     let planning = PlanRequest { action, include: &include, time_budget: BULK_TIMEOUT };
     with_locking_session(BULK_TIMEOUT, global, "run the command again to continue", async |connection| {
         let plan = run_until_interrupted(signals, build_plan(connection, planning, arguments)).await?;
@@ -152,14 +141,13 @@ async fn build_plan(
 /// Prints what a plan warns of and leaves out, and `with_parts` also what it changes.
 fn print_plan(plan: &Plan, with_parts: bool) {
     plan.parts.iter().filter(|_| with_parts).for_each(print_stderr);
-    for (label, remarks, flag) in
-        [("warning", &plan.warnings, "--leave-out"), ("left out", &plan.left_out, "--include")]
-    {
-        for remark in remarks {
-            let name = remark.rule.name;
-            let choice = name.parse::<RetryRisk>().map(|_| format!(" To change that, pass {flag} {name}."));
-            print_stderr(format!("{label}: {remark}{}", choice.unwrap_or_default()));
-        }
+    for remark in &plan.warnings {
+        print_stderr(format!("warning: {remark}"));
+    }
+    for remark in &plan.left_out {
+        let name = remark.rule.name;
+        let choice = name.parse::<RetryRisk>().map(|_| format!(" To change that, pass --include {name}."));
+        print_stderr(format!("left out: {remark}{}", choice.unwrap_or_default()));
     }
     if plan.more {
         print_stderr(format!("more deliveries may match; one run of this command changes at most {}", Plan::MOST));

@@ -75,8 +75,8 @@ pub(crate) enum DeliveriesCommand {
     /// twice.
     ///
     /// Without --status, the filters select failed deliveries. A delivery goes to its receiver's current URL. The
-    /// channel's maximum age counts from the retry, and a maximum age that was recorded with the delivery no longer
-    /// applies.
+    /// channel's maximum age counts from the retry, and a delay or maximum age that was recorded with the delivery
+    /// still applies if it has not passed. The retry of a single id ends both.
     ///
     /// If one of several ids is wrong, nothing is changed. Ctrl-C stops the command after the current batch; run it
     /// again to continue.
@@ -94,10 +94,10 @@ pub(crate) enum DeliveriesCommand {
     /// If one of several ids is wrong, nothing is changed. Ctrl-C stops the command after the current batch; run it
     /// again to continue.
     Cancel(BulkArguments),
-    /// End the wait for a retry and send now, even if the receiver sent a Retry-After. With --owner and without
-    /// --error, also send deliveries that were recorded with a delay.
+    /// End the wait for a retry and send now, even if the receiver sent a Retry-After.
     ///
-    /// A delivery goes to its receiver's current URL. Its maximum age does not start over.
+    /// A delivery goes to its receiver's current URL. Its maximum age does not start over. A delivery that was recorded
+    /// with a delay keeps it.
     MakeDue {
         /// The channel.
         #[arg(long, value_name = "NAME")]

@@ -1,4 +1,4 @@
-//! `postrider deliveries owners` and `make-due`: counts the deliveries of each owner, and sends waiting ones now.
+//! `postrider deliveries owners` and `make-due`: counts the deliveries of each owner, and ends their backoffs.
 
 use postrider::internal::make_due_by_cause;
 use postrider::queue::{self, Operator, OwnerCount, Waiting};
@@ -113,11 +113,10 @@ pub(super) async fn make_due(
     lookup::check_channel_exists(connection, "--channel", channel).await?;
     let owner = lookup::resolve_single_owner(connection, Some(channel), owner).await?;
     let owner = owner.as_deref();
-    let waiting = if owner.is_some() && error.is_none() { Waiting::All } else { Waiting::Retries(error) };
     let mut runs = 0;
     let making = connection.run_with_retry(async |connection| {
         runs += 1;
-        make_due_by_cause(connection, channel, owner, waiting, causes, by).await
+        make_due_by_cause(connection, channel, owner, Waiting::Retries(error), causes, by).await
     });
     let made_due = making.await.map_err(query_failure("making deliveries due"))?;
     if runs > 1 {

@@ -14,7 +14,6 @@ pub(super) fn format_command(
 ) -> String {
     let owner_flag = owner.map(|owner| format!(" --owner {}", shell_quote(owner))).unwrap_or_default();
     let causes = causes.map(|causes| format!(" --cause {causes}")).unwrap_or_default();
-    // Without an error, `make-due` would also send the deliveries that the host delayed on purpose.
     let error = error.map(|error| format!(" --error {error}{causes}")).unwrap_or_default();
     match (remedy, owner) {
         (Remedy::Resume, Some(stream)) => format!("postrider streams resume {}", shell_quote(stream)),
