@@ -626,6 +626,8 @@ CREATE TABLE postrider.webhook_endpoints (
     former_urls       bytea[],
     -- URLs that it gave up before this time are unknown.
     former_urls_since timestamptz NOT NULL DEFAULT now(),
+    -- Those of former_urls that a change has redirected. An attempt sends its customer's deliveries to the current URL.
+    redirected_urls   bytea[],
     PRIMARY KEY (id),
     CHECK (cardinality(event_types) >= 1 AND cardinality(event_types) <= 100),
     CHECK (generation > 0),

@@ -4,7 +4,6 @@ use sqlx::PgConnection;
 
 use super::caller::Caller;
 use super::error::ActionError;
-use crate::channels::webhook::has_former_customer_backlog;
 use crate::queue::{self, DeliveryRow, HoldKind};
 use crate::receivers::Receiver;
 
@@ -33,20 +32,6 @@ pub(super) async fn can_see_delivery(
     let is_anothers =
         caller.customer().zip(row.subject.as_deref()).is_some_and(|(customer, subject)| customer != subject);
     Ok(!is_anothers && can_see_owner(caller, connection, &row.channel, &row.owner).await?)
-}
-
-/// Refuses a redirect that would send a customer the deliveries of a former one.
-pub(super) async fn check_redirect(
-    caller: &Caller,
-    transaction: &mut PgConnection,
-    receiver: &Receiver,
-) -> Result<(), ActionError> {
-    if caller.customer().is_some() && has_former_customer_backlog(transaction, receiver).await? {
-        return Err(ActionError::forbidden(
-            "some waiting deliveries were recorded for another customer; replay your own, or ask an operator to redirect them",
-        ));
-    }
-    Ok(())
 }
 
 /// Refuses another endpoint if the customer has enough, or if it would get around an operator's hold of one endpoint. A

@@ -99,9 +99,6 @@ pub(crate) async fn change<K: ManagedKind>(
 ) -> Result<Changed, ActionError> {
     let wanted_rate =
         K::apply_rights(caller, transaction, Some(&receiver.id), change.url.as_deref(), &mut change.settings).await?;
-    if change.redirect_waiting {
-        checks::check_redirect(caller, transaction, receiver).await?;
-    }
     let policy = caller.address_policy();
     let (changed, action) =
         receivers::begin_changing(&K::default(), transaction, receiver, &change, &policy, caller.author()).await?;

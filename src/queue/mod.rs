@@ -100,7 +100,9 @@ pub use self::operate::plan::{Plan, PlanPart, PlanResult, Remark, Rule};
 #[doc(hidden)]
 pub use self::operate::purge::Deleted;
 pub use self::operate::purge::{delete_of_owner, delete_settled};
-pub(crate) use self::operate::redirect::{count_with_other_destination, redirect, refresh_destinations};
+pub(crate) use self::operate::redirect::{
+    count_with_other_destination, log_redirect, redirect, refresh_destinations, set_destination,
+};
 pub use self::operate::relocate::{Relocation, relocate};
 pub use self::operate::select::{Selected, select, select_in};
 pub use self::operate::single::{OperateError, Operator, cancel, retry};

@@ -1,13 +1,15 @@
 //! Adds, changes, holds, releases and removes a receiver. Each action is one transaction and records its author.
 //!
-//! Deliveries are locked before the receiver's row, in the same order as an outcome with an effect locks them.
+//! Deliveries are locked before the receiver's row, in the same order as an outcome with an effect locks them. The
+//! redirect of an endpoint comes later, so it skips the deliveries that are locked.
 
 use postrider_actors::{ChannelName, Reason};
 use serde_json::json;
 use sqlx::{Connection, PgConnection};
 
 use super::changes::SettingsSnapshot;
-use super::{Receiver, ReceiverError, ReceiverKind};
+use super::{Receiver, ReceiverError, ReceiverKind, endpoint_redirect};
+use crate::model::names;
 use crate::outbound::{AddressPolicy, Destination};
 use crate::queue::{self, InFlightPolicy, Operator};
 
@@ -54,10 +56,12 @@ pub(crate) async fn begin_adding<K: ReceiverKind>(
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Change<S> {
-    /// The URL for deliveries that are recorded from now on.
+    /// The new URL. An endpoint's unfinished deliveries follow it, and those of other receivers keep the old one.
     pub url: Option<String>,
-    /// Also sends the unfinished deliveries to that URL, or to the current one if `url` is `None`.
+    /// Sends the unfinished deliveries to that URL, or to the current one if `url` is `None`.
     pub redirect_waiting: bool,
+    /// Leaves an endpoint's unfinished deliveries at the old URL, until they are retried or redirected.
+    pub keep_waiting: bool,
     /// The settings of the receiver's kind.
     pub settings: S,
 }
@@ -66,7 +70,7 @@ pub struct Change<S> {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Changed {
-    /// How many got the new URL.
+    /// How many go to the new URL now.
     pub redirected: u64,
     /// How many keep an old URL although the change named a new one.
     pub left: usize,
@@ -74,13 +78,18 @@ pub struct Changed {
 
 /// Changes the settings that `change` names, and keeps all others.
 ///
-/// Redirected deliveries that wait for a retry are due at once. Failed ones stay failed until an operator retries them.
-/// A retry goes to the new URL even without a redirect.
+/// A new URL of a webhook endpoint redirects its pending and failed deliveries, unless [`Change::keep_waiting`] is set.
+/// A webhook is never redirected if it was recorded for another customer, or with a URL that the endpoint never had.
+/// Other receivers redirect their deliveries only with [`Change::redirect_waiting`].
+///
+/// Up to 5,000 redirected deliveries that wait for a retry are due at once. Failed ones stay failed until an operator
+/// retries them. A retry goes to the new URL even without a redirect.
 ///
 /// This has an operator's rights. For a webhook customer's request, use [`Customer::change`](crate::Customer::change).
 ///
 /// # Errors
-/// A setting is not valid, or the database failed.
+/// A setting is not valid, or the database failed. Or an endpoint would keep its URL and get another customer, while
+/// deliveries of the present one are pending or failed there.
 pub async fn change<K: ReceiverKind>(
     kind: &K,
     connection: &mut PgConnection,
@@ -105,33 +114,95 @@ pub(crate) async fn begin_changing<K: ReceiverKind>(
     policy: &AddressPolicy,
     by: &Operator,
 ) -> Result<(Changed, PendingAuditEntry), ReceiverError> {
-    let Receiver { id, channel, .. } = receiver;
+    if change.redirect_waiting && change.keep_waiting {
+        return Err(ReceiverError::refused("a change cannot both redirect and keep the waiting deliveries"));
+    }
     let url = normalize_url(change.url.as_deref(), policy)?;
+    let url = url.as_deref();
+
+    let (changed, before) = if receiver.channel.as_str() == names::WEBHOOK {
+        change_endpoint(kind, transaction, receiver, url, change, by).await?
+    } else {
+        let changed = redirect_on_request::<K>(transaction, receiver, url, change.redirect_waiting, by).await?;
+        let before = SettingsSnapshot::take::<K>(transaction, &receiver.id).await?;
+        kind.update(transaction, receiver, url, &change.settings).await?;
+        (changed, before)
+    };
+    Ok((changed, PendingAuditEntry { kind: "receiver_changed", before }))
+}
+
+/// Changes a webhook endpoint, whose deliveries follow it by default. Also returns its earlier settings.
+async fn change_endpoint<K: ReceiverKind>(
+    kind: &K,
+    transaction: &mut PgConnection,
+    receiver: &Receiver,
+    url: Option<&str>,
+    change: &Change<K::Settings>,
+    by: &Operator,
+) -> Result<(Changed, SettingsSnapshot), ReceiverError> {
+    let Receiver { id, channel, .. } = receiver;
+    let old = endpoint_redirect::read_address(transaction, id).await?;
+    let has_new_url = url.is_some_and(|url| url != old.url);
+    let redirects = change.redirect_waiting || (has_new_url && !change.keep_waiting);
+    if redirects {
+        queue::make_redirected_due(transaction, channel, id, by).await?;
+    }
+
+    let before = SettingsSnapshot::take::<K>(transaction, id).await?;
+    kind.update(transaction, receiver, url, &change.settings).await?;
+    let new = endpoint_redirect::read_address(transaction, id).await?;
+    if new.customer != old.customer {
+        endpoint_redirect::check_former_customer(transaction, id, &old.customer).await?;
+    }
+
     let mut changed = Changed::default();
-    if change.redirect_waiting {
+    if redirects || url.is_some() {
+        endpoint_redirect::note_redirected_urls(transaction, id, redirects).await?;
+    }
+    if redirects {
+        changed.redirected = endpoint_redirect::redirect_backlog(transaction, receiver, &new.url, by).await?;
+    }
+    if has_new_url {
+        let kept = endpoint_redirect::count_kept(transaction, id).await?;
+        changed.left = usize::try_from(kept).unwrap_or(usize::MAX);
+    }
+    Ok((changed, before))
+}
+
+/// Deals with the unfinished deliveries of any other receiver, before its row gets the new `url`.
+async fn redirect_on_request<K: ReceiverKind>(
+    transaction: &mut PgConnection,
+    receiver: &Receiver,
+    url: Option<&str>,
+    is_requested: bool,
+    by: &Operator,
+) -> Result<Changed, ReceiverError> {
+    let Receiver { id, channel, .. } = receiver;
+    let mut changed = Changed::default();
+    if is_requested {
         let no_url = || ReceiverError::refused(format!("the {} has no URL to redirect deliveries to", K::NOUN));
-        let url = url.as_ref().or(receiver.url.as_ref()).ok_or_else(no_url)?;
+        let url = url.or(receiver.url.as_deref()).ok_or_else(no_url)?;
         changed.redirected = queue::redirect(transaction, channel, id, url, by).await?;
         queue::make_redirected_due(transaction, channel, id, by).await?;
-    } else if url.is_some() && url != receiver.url {
+    } else if url.is_some() && url != receiver.url.as_deref() {
         changed.left = queue::unfinished_ids_of_owner(transaction, channel, id).await?.len();
         if K::READS_URL_AT_SEND && changed.left > 0 {
             return Err(ReceiverError::WouldRedirect(changed.left));
         }
     }
-    let before = SettingsSnapshot::take::<K>(transaction, id).await?;
-    kind.update(transaction, receiver, url.as_deref(), &change.settings).await?;
-    Ok((changed, PendingAuditEntry { kind: "receiver_changed", before }))
+    Ok(changed)
 }
 
-/// Counts the receiver's pending and failed deliveries that keep an earlier URL, up to about 10,000. They stay there
-/// until an operator retries or redirects them.
+/// Counts the receiver's pending and failed deliveries that keep an earlier URL, up to about 10,000.
 ///
 /// # Errors
 /// The database failed.
 #[doc(hidden)]
 pub async fn at_old_url(connection: &mut PgConnection, receiver: &Receiver) -> Result<u64, sqlx::Error> {
     let Some(url) = &receiver.url else { return Ok(0) };
+    if receiver.channel.as_str() == names::WEBHOOK {
+        return endpoint_redirect::count_kept(connection, &receiver.id).await;
+    }
     queue::count_with_other_destination(connection, &receiver.channel, &receiver.id, url).await
 }
 

@@ -12,6 +12,7 @@
 #[cfg(any(feature = "embed", feature = "http"))]
 mod backlog;
 mod changes;
+pub(crate) mod endpoint_redirect;
 mod error;
 mod find;
 mod known_customer;

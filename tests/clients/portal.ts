@@ -38,7 +38,7 @@ const failed = await answer(acme.GET("/deliveries", { params: { query: { status:
 assert.equal(failed.items[0].id, deliveries[0]);
 
 const changed = await answer(acme.PATCH("/endpoints/{id}", { params, body: { url: `${receiver}/in` } }));
-assert.equal(changed.at_old_url, 1);
+assert.equal(changed.at_old_url, 0);
 assert.equal((await answer(acme.POST("/endpoints/{id}/test", { params }))).accepted, true);
 await answer(acme.POST("/endpoints/{id}/release", { params }));
 await answer(acme.POST("/endpoints/{id}/replay", { params, body: { since: endpoint.created_at } }));

@@ -225,7 +225,7 @@ for_each_kind!(
     a_change_keeps_what_it_does_not_name,
     each_verb_takes_the_name_that_the_list_shows,
     #[ignore = "slow: make test-long"]
-    a_new_url_applies_to_waiting_deliveries_only_on_request,
+    waiting_deliveries_keep_the_old_url_or_get_the_new_one_as_asked,
     a_retry_goes_to_the_corrected_url,
     a_test_message_tells_whether_the_receiver_works,
     a_test_that_succeeds_ends_a_hold_with_probes,
@@ -316,12 +316,14 @@ async fn each_verb_takes_the_name_that_the_list_shows(site: ReceiverFixture) {
     assert_eq!([site.listed(&id).await, site.listed(&other).await], [Value::Null, untouched]);
 }
 
-async fn a_new_url_applies_to_waiting_deliveries_only_on_request(site: ReceiverFixture) {
+async fn waiting_deliveries_keep_the_old_url_or_get_the_new_one_as_asked(site: ReceiverFixture) {
     let _serve = site.serve(&[]).await;
     let id = site.add("acme").await;
     site.verb(&["hold", &id]).await.ok();
     site.record().await;
-    let second = site.set(&id, &["--url", &site.url("second")]).await;
+    // Only webhooks follow by default.
+    let keep = (site.kind.command == "webhooks").then_some("--keep-waiting");
+    let second = site.set(&id, &Vec::from_iter(["--url", &site.url("second")].into_iter().chain(keep))).await;
     assert!(second.stderr.contains("--redirect-waiting"), "{second:?}");
     // A SCIM destination has one URL for all its deliveries, so it refuses the change.
     assert_eq!(second.code, Some(if site.kind.command == "scim" { 2 } else { 0 }));
@@ -350,8 +352,8 @@ async fn a_retry_goes_to_the_corrected_url(site: ReceiverFixture) {
     // The others have failed too, unless they wait behind the first.
     let fail = "update postrider.deliveries set status = 'failed', last_error = '404' where claimable";
     sqlx::query(fail).execute(site.database.pool()).await.unwrap();
-    let only_way = (site.kind.command == "scim").then_some("--redirect-waiting");
-    site.set(&id, &Vec::from_iter(["--url", &site.url("new")].into_iter().chain(only_way))).await.ok();
+    let choice = if site.kind.command == "scim" { "--redirect-waiting" } else { "--keep-waiting" };
+    site.set(&id, &["--url", &site.url("new"), choice]).await.ok();
 
     site.run(&["deliveries", "retry", &ids[0], "--by", "kim"]).await.ok();
     site.run(&["deliveries", "retry", "--channel", site.kind.channel, "--status", "failed", "--yes"]).await.ok();

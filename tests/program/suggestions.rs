@@ -181,7 +181,7 @@ async fn manage_receivers(operator: &mut Operator, receiving: &Receiving, serve:
     operator.database.execute("select postrider.send_webhook('old', 'invoice.paid', '1')").await;
     eventually(TIMEOUT, "it is held", async || serve.stderr().contains("`postrider webhooks release")).await;
     operator.database.execute("select postrider.send_webhook('old', 'invoice.paid', '2')").await;
-    operator.follow(&format!("webhooks set {id} --url {url}")).await;
+    operator.follow(&format!("webhooks set {id} --url {url} --keep-waiting")).await;
     operator.adapt(&format!("webhooks release {id}"), &[]).await;
     assert!(commands(&serve.stderr()).contains(&format!("webhooks release {id}")));
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use postrider_actors::internal::attempt_deadline;
-use postrider_actors::{Attempted, ChannelName, Lease, Outcome, Reason, RunningAttempt, Transport};
+use postrider_actors::{Attempted, ChannelName, Lease, Outcome, QueueError, Reason, RunningAttempt, Transport};
 use sqlx::PgConnection;
 use tokio::time::{Instant, timeout};
 
@@ -23,6 +23,7 @@ use crate::model::names;
 use crate::outbound::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use crate::outbound::{Destination, HeaderMap, HttpsClient, Reply, judge, pass_on_trace};
 use crate::queue::{Effect, Reads, defer_after_read_error};
+use crate::receivers::endpoint_redirect::current_destination;
 
 /// Enough to keep two cores busy with endpoints that take 100 ms. The largest messages must fit into 512 MiB.
 const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(384).unwrap();
@@ -155,19 +156,24 @@ impl WebhookTransport {
             Ok(None) => return Outcome::Cancelled { reason: Reason::ReceiverRemoved }.into(),
             Err(error) => return defer_after_read_error("the endpoint", Some(lease), &error).into(),
         };
+        let redirected = match self.read_redirected_url(lease, &target).await {
+            Ok(redirected) => redirected,
+            Err(error) => return defer_after_read_error("the delivery's URL", Some(lease), &error).into(),
+        };
+        let url = redirected.as_deref().unwrap_or(&lease.delivery.destination);
 
         if let Err(error) = self.starts.wait_for_processor().await {
             return defer_for_overload(error).into();
         }
         // A missing key is not the endpoint's failure, so it does not lead to a hold.
-        let Ok(headers) = self.sender.build_headers(lease, &target) else {
+        let Ok(headers) = self.sender.build_headers(lease, url, &target) else {
             return Outcome::retry(Reason::declared(&WEBHOOK_KEY_ERROR)).into();
         };
 
         // If the sender ended the attempt, a silent endpoint would never be held.
         let time = running.map_or(Duration::MAX, |running| attempt_deadline(running) - Instant::now());
         let time = time.saturating_sub(TIMEOUT_MARGIN);
-        let outcome = timeout(time, self.sender.post(lease, &target, headers)).await;
+        let outcome = timeout(time, self.sender.post(lease, url, &target, headers)).await;
         let outcome = outcome.unwrap_or(Outcome::retry(Reason::Timeout));
 
         let hold_after = self.sender.hold_after;
@@ -175,17 +181,31 @@ impl WebhookTransport {
         let effect = self.failures.effect_for_outcome(&self.targets, &target, lease, &outcome, hold_after, max_backoff);
         Attempted { outcome, effect }
     }
+
+    /// The URL that replaces the lease's, if the endpoint has moved. Most attempts need no statement for this.
+    async fn read_redirected_url(&self, lease: &Lease, target: &TargetEndpoint) -> Result<Option<String>, QueueError> {
+        let url = &target.credentials.url;
+        if lease.delivery.destination == *url {
+            return Ok(None);
+        }
+        let delivery = &lease.delivery;
+        let reading = self.targets.reads.with_connection(async |connection| {
+            current_destination(connection, delivery.id, &delivery.owner, url).await
+        });
+        Box::pin(reading).await
+    }
 }
 
 impl WebhookSender {
     fn build_headers(
         &self,
         lease: &Lease,
+        url: &str,
         TargetEndpoint { credentials, now, .. }: &TargetEndpoint,
     ) -> Result<HeaderMap, UnsealError> {
         let mut headers = HeaderMap::new();
         // `HeaderChanges` has checked these, and the signature's are printable ASCII.
-        for (name, value) in credentials.headers(&self.key, &lease.delivery.destination)? {
+        for (name, value) in credentials.headers(&self.key, url)? {
             if let Ok(name) = HeaderName::try_from(name)
                 && let Ok(mut value) = HeaderValue::try_from(value)
             {
@@ -204,11 +224,11 @@ impl WebhookSender {
         Ok(headers)
     }
 
-    async fn post(&self, lease: &Lease, target: &TargetEndpoint, headers: HeaderMap) -> Outcome {
-        let Ok(mut destination) = Destination::parse_with(&lease.delivery.destination, self.client.policy()) else {
+    async fn post(&self, lease: &Lease, url: &str, target: &TargetEndpoint, headers: HeaderMap) -> Outcome {
+        let Ok(mut destination) = Destination::parse_with(url, self.client.policy()) else {
             return Outcome::failed(Reason::RefusedDestination);
         };
-        if !target.is_operator_url(&lease.delivery.destination) {
+        if !target.is_operator_url(url) {
             destination.deny_private_networks();
         }
         classify_response(&self.client.post(&destination, headers, lease.delivery.payload.clone().into()).await)

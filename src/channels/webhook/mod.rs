@@ -36,8 +36,6 @@ pub(crate) use self::failing::FailureTracker;
 pub(crate) use self::failing::SYSTEM_CUSTOMER;
 pub use self::headers::HeaderChanges;
 pub use self::key::WebhookKey;
-#[cfg(any(feature = "embed", feature = "http"))]
-pub(crate) use self::receivers::has_former_customer_backlog;
 pub use self::receivers::{EndpointDetails, EndpointSettings, Endpoints};
 pub use self::replay::{Replay, replay_accepted, replay_cancelled, replay_refused};
 pub use self::sealing::{endpoint_secret, reseal, rotate_endpoint_secret};

@@ -160,7 +160,9 @@ impl ReceiverKind for Endpoints {
         validate_settings(settings.customer.as_deref(), settings.event_types.as_deref())
             .map_err(ReceiverError::refused)?;
         let endpoint = EndpointId(receiver.id.parse().unwrap_or_default());
-        update_credentials(connection, endpoint, url, settings).await?;
+        // The new customer's server must not get the former customer's login.
+        let pins_headers = settings.pins_headers || names_other_customer(connection, endpoint, settings).await?;
+        update_credentials(connection, endpoint, url, &EndpointSettings { pins_headers, ..settings.clone() }).await?;
 
         // Failures at the old URL say nothing about the new one.
         sqlx::query(
@@ -200,22 +202,11 @@ impl ReceiverKind for Endpoints {
     }
 }
 
-/// Whether `receiver` is an endpoint with unfinished deliveries that were recorded while it had another customer. A
-/// redirect would send them to the current one.
-#[cfg(any(feature = "embed", feature = "http"))]
-pub(crate) async fn has_former_customer_backlog(
+async fn names_other_customer(
     connection: &mut PgConnection,
-    receiver: &Receiver,
+    id: EndpointId,
+    settings: &EndpointSettings,
 ) -> Result<bool, sqlx::Error> {
-    if receiver.channel.as_str() != names::WEBHOOK {
-        return Ok(false);
-    }
-    let exists = sqlx::query_scalar(
-        "select exists (
-             select from postrider.deliveries d
-              -- Planner hint: `<> 'succeeded'` repeats the condition of the index deliveries_by_owner.
-              where d.channel = 'webhook' and d.owner = $1 and d.status in ('pending', 'failed') and d.status <> 'succeeded'
-                and d.subject <> (select e.owner from postrider.webhook_endpoints e where e.id = $1::uuid))",
-    );
-    exists.bind(&receiver.id).persistent(false).fetch_one(connection).await
+    let Some(customer) = &settings.customer else { return Ok(false) };
+    Ok(endpoint(connection, id).await?.is_some_and(|stored| stored.owner != *customer))
 }

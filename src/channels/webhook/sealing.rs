@@ -144,7 +144,10 @@ pub(super) async fn update_credentials(
     prune_credentials(connection, &mut credentials, Some(&url)).await?;
     if settings.pins_headers && credentials.origin_count() > before.max(MAX_HEADER_ORIGINS) {
         let why = format!("unfinished deliveries keep the endpoint's headers for {MAX_HEADER_ORIGINS} servers already");
-        return Err(ReceiverError::refused_with_hint(why, "pass redirect_waiting=true, or cancel them"));
+        return Err(ReceiverError::refused_with_hint(
+            why,
+            "first pass redirect_waiting=true without a URL, or cancel them",
+        ));
     }
     Ok(write_credentials(connection, &credentials).await?)
 }

@@ -43,6 +43,25 @@ pub(crate) async fn redirect(
     Ok(count)
 }
 
+/// Changes the destination of those of `ids` that are pending or failed. Skips deliveries that another session has
+/// locked. An attempt in flight keeps its claim.
+pub(crate) async fn set_destination(
+    connection: &mut PgConnection,
+    ids: &[Uuid],
+    destination: &str,
+) -> Result<(), sqlx::Error> {
+    let set = sqlx::query(
+        "update postrider.deliveries set destination = $2
+          where id = any (array(
+                select d.id
+                  from postrider.deliveries d
+                 -- Planner hint: `is true` hides a condition from the indexes, so that rows are looked up by id.
+                 where d.id = any ($1) and (d.status in ('pending', 'failed')) is true
+                   for no key update skip locked))",
+    );
+    set.bind(ids).bind(destination).persistent(false).execute(connection).await.map(drop)
+}
+
 /// Gives pending deliveries the current destination of their receiver, because an operator sends them again. The later
 /// deliveries of their ordering keys get it too, or each would block its key in turn. `postrider.new_destination`
 /// decides which deliveries may be redirected. Skips deliveries that another session has locked.
@@ -113,7 +132,8 @@ pub(crate) async fn count_with_other_destination(
     count.fetch_one(connection).await.map(i64::unsigned_abs)
 }
 
-async fn log_redirect(
+/// Records that `count` deliveries of an owner were redirected.
+pub(crate) async fn log_redirect(
     connection: &mut PgConnection,
     channel: &str,
     owner: &str,

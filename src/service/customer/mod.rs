@@ -94,7 +94,7 @@ impl Customer {
     }
 
     /// Changes the settings that `change` names, and keeps all others. A value that the endpoint already has always
-    /// passes.
+    /// passes. The customer's pending and failed messages follow a new URL, unless [`Change::keep_waiting`] is set.
     ///
     /// ```
     /// use postrider::channels::webhook::{EndpointId, EndpointSettings};
@@ -103,7 +103,6 @@ impl Customer {
     /// # async fn page(customer: postrider::Customer, id: EndpointId) -> Result<(), postrider::CustomerError> {
     /// let mut change = Change::<EndpointSettings>::default();
     /// change.url = Some("https://hooks.acme.example/new".into());
-    /// change.redirect_waiting = true;
     /// customer.change(id, change).await?;
     /// # Ok(()) }
     /// ```
@@ -111,7 +110,7 @@ impl Customer {
     /// # Errors
     /// - `Invalid`: as for [`add`](Self::add), or stored headers would follow the endpoint to another server.
     /// - `Forbidden`: the change names another customer, changes the order, widens the event types of an ordered
-    ///   endpoint, exceeds the operator's rate, or redirects a former customer's messages.
+    ///   endpoint, or exceeds the operator's rate.
     pub async fn change(&self, id: EndpointId, change: Change<EndpointSettings>) -> Result<Changed, CustomerError> {
         calls::change(self.caller(), id, change).await
     }

@@ -14,7 +14,7 @@ use crate::channels::logout::Clients;
 use crate::channels::receivers_of;
 use crate::channels::scim::Destinations;
 use crate::channels::ssf::Streams;
-use crate::channels::webhook::{EndpointDetails, Endpoints, endpoint_page, has_former_customer_backlog};
+use crate::channels::webhook::{EndpointDetails, Endpoints, endpoint_page};
 use crate::model::names;
 use crate::queue::inspect::messages::format_timestamp;
 use crate::queue::{self, Backlog};
@@ -166,14 +166,13 @@ async fn repair_view(
 
     // An attempt to a SCIM destination reads the URL itself.
     let at_old_url = if channel == names::SCIM { 0 } else { receivers::at_old_url(connection, receiver).await? };
-    let has_former_customer = at_old_url > 0 && has_former_customer_backlog(connection, receiver).await?;
 
     Ok(json!({
         "noun": kind.noun,
         "edit": edit_path(channel, owner),
         "generation": endpoint.map(|details| details.endpoint.generation),
         "at_old_url": at_old_url,
-        "has_former_customer": has_former_customer,
+        "is_endpoint": endpoint.is_some(),
     }))
 }
 

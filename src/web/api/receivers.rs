@@ -183,8 +183,9 @@ async fn add<K: ReceiverResource>(
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 struct RedirectParams {
-    /// Also sends the pending and failed deliveries to the new URL. Without this, each keeps the old one until it is
-    /// retried or replayed.
+    /// Whether the pending and failed deliveries go to the new URL too. If not, each keeps the old one until it is
+    /// retried or replayed. The default is true for an endpoint whose URL changes, and otherwise false. A webhook is
+    /// never redirected if it was recorded for another customer, or with a URL that the endpoint never had.
     redirect_waiting: Option<bool>,
 }
 
@@ -197,7 +198,12 @@ async fn change<K: ReceiverResource>(
     let mut transaction = context.begin().await?;
     let receiver = actions::find::<K>(&context.caller, &mut transaction, &id).await?;
     let (url, settings) = K::parse_settings(&context, body)?;
-    let change = Change { url, redirect_waiting: redirect_waiting.unwrap_or_default(), settings };
+    let change = Change {
+        url,
+        redirect_waiting: redirect_waiting == Some(true),
+        keep_waiting: redirect_waiting == Some(false),
+        settings,
+    };
     actions::change::<K>(&context.caller, &mut transaction, &receiver, change).await?;
     let changed = load_response::<K>(&context, &mut transaction, &receiver.id, None).await?;
     transaction.commit().await?;

@@ -91,7 +91,8 @@ struct Replayed {
     /// How many messages are sent again.
     messages: usize,
     /// How many of the endpoint's pending and failed deliveries still keep an earlier URL: they are outside the period,
-    /// or were recorded for another customer. A change with `redirect_waiting=true` sends them to the current one.
+    /// or were recorded for another customer. A change with `redirect_waiting=true` sends the first kind to the current
+    /// one.
     at_old_url: u64,
     /// Only if nothing can be between `since` and `until`: the reason, in words.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -26,7 +26,8 @@ async fn a_replay_a_retry_and_send_now_reach_the_new_url_and_answers_count_the_r
         site.sql(&format!("{state} '{id}'")).await;
         ids.push(id);
     }
-    assert_eq!(acme.send(&format!("PATCH {endpoint}"), json!({ "url": NEW })).await.is(200)["at_old_url"], 5);
+    let keep = format!("PATCH {endpoint}?redirect_waiting=false");
+    assert_eq!(acme.send(&keep, json!({ "url": NEW })).await.is(200)["at_old_url"], 5);
 
     let since = acme.ask(&format!("GET /deliveries/{}", ids[3])).await.is(200)["created_at"].clone();
     let replayed = acme.send(&format!("POST {endpoint}/replay"), json!({ "since": since })).await.is(200);
@@ -78,7 +79,9 @@ async fn the_token_of_a_new_customer_can_neither_read_nor_redirect_nor_replay_th
     let (backend, globex) = (Client { serve: &serve, token: &backend }, Client { serve: &serve, token: &globex });
     let endpoint = format!("/endpoints/{}", backend.add("/endpoints", json!({ "customer": "acme", "url": OLD })).await);
     let former = site.send("acme").await;
-    backend.send(&format!("PATCH {endpoint}"), json!({ "customer": "globex" })).await.is(200);
+    let change = format!("PATCH {endpoint}");
+    backend.send(&change, json!({ "customer": "globex" })).await.refused(422, "the new one would get them");
+    backend.send(&change, json!({ "customer": "globex", "url": "https://globex.example.com/in" })).await.is(200);
     let own = site.send("globex").await;
 
     for list in ["/deliveries".to_owned(), format!("{endpoint}/deliveries")] {
@@ -89,14 +92,42 @@ async fn the_token_of_a_new_customer_can_neither_read_nor_redirect_nor_replay_th
     globex.ask(&format!("GET /deliveries/{former}")).await.is(404);
     globex.ask(&format!("POST /deliveries/{former}/cancel")).await.is(404);
     let redirect = format!("PATCH {endpoint}?redirect_waiting=true");
-    globex.send(&redirect, json!({ "url": NEW })).await.refused(403, "another customer");
-    assert_eq!(destination(&site, &former).await, OLD);
+    globex.send(&redirect, json!({ "url": NEW })).await.is(200);
+    assert_eq!([destination(&site, &former).await, destination(&site, &own).await], [OLD, NEW]);
     site.sql(&format!("{FAIL} any ('{{{former},{own}}}')")).await;
     let replayed = globex.send(&format!("POST {endpoint}/replay"), json!({ "since": "2020-01-01T00:00:00Z" })).await;
     assert_eq!(replayed.is(200)["messages"], 1);
     assert_eq!(site.sql("select id from postrider.deliveries where status = 'failed'").await, former);
 
     backend.ask(&format!("GET /deliveries/{former}")).await.is(200);
-    backend.send(&redirect, json!({ "url": NEW })).await.is(200);
-    assert_eq!(destination(&site, &former).await, NEW);
+    assert_eq!(backend.send(&redirect, json!({ "url": NEW })).await.is(200)["at_old_url"], 1);
+    assert_eq!(destination(&site, &former).await, OLD);
+}
+
+#[tokio::test]
+async fn a_new_url_gets_the_waiting_messages_but_not_one_whose_caller_chose_a_url_and_ends_no_delay() {
+    let site = ApiServer::new().await;
+    let serve = site.serve_idle(&[]).await;
+    let token = site.token(&["acme", "--customer", "acme"]).await;
+    let acme = Client { serve: &serve, token: &token };
+    let id = acme.add("/endpoints", json!({ "url": OLD })).await;
+    for state in [FAIL, AWAIT_RETRY] {
+        site.sql(&format!("{state} '{}'", site.send("acme").await)).await;
+    }
+    site.sql(&format!(
+        "select postrider.send_webhook('acme', 'trial.ended', '{{}}', delay => '12 hours');
+         select postrider.enqueue('webhook', '{id}', 'https://own.example.com/in', '{{}}', 'acme')"
+    ))
+    .await;
+    let states = "select string_agg(concat_ws(' ', substring(destination, '//(\\w+)'), status, due_at <= now()), ', ' order by id)
+                    from postrider.deliveries";
+
+    // A client that sends all fields again changes no URL, and ends no backoff.
+    let change = format!("PATCH /endpoints/{id}");
+    acme.send(&change, json!({ "url": OLD })).await.is(200);
+    assert_eq!(site.sql(states).await, "old failed t, old pending f, old pending f, own pending t");
+
+    assert_eq!(acme.send(&change, json!({ "url": NEW })).await.is(200)["at_old_url"], 1);
+    acme.send(&format!("{change}?redirect_waiting=true"), json!({})).await.is(200);
+    assert_eq!(site.sql(states).await, "new failed t, new pending t, new pending f, own pending t");
 }

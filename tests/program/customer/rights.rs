@@ -42,7 +42,8 @@ const ORDERED: &str = "update postrider.webhook_endpoints set is_ordered = true"
 const TEN_ROTATIONS: &str = "update postrider.webhook_endpoints
                                 set generation = 11, rotated_at = now(), earlier_rotations = array_fill(now(), array[9])";
 const FORMER_CUSTOMER: &str = "update postrider.deliveries set subject = 'globex'";
-const OLD_URL: &str = "update postrider.deliveries set destination = 'https://old.example/in'";
+const OLD_URL: &str = "update postrider.deliveries set destination = 'https://old.example/in';
+                       update postrider.webhook_endpoints set former_urls = array[sha256('https://old.example/in')]";
 const OTHER_CHANNEL: &str = "update postrider.deliveries set channel = 'sms'";
 const SUCCEEDED: &str = "update postrider.deliveries set status = 'succeeded', last_error = null";
 const CANCELLED: &str = "update postrider.deliveries set status = 'cancelled'";
@@ -161,7 +162,7 @@ fn cases_of_own_endpoints(key: &WebhookKey) -> Vec<Case> {
         case("raise the rate", Change(OWN, json!({ "description": "fast", "per_second": 11 })), refused(403, "to 10 messages")).given(OPERATOR_RATE),
         case("clear the rate", set("per_second", json!(0)), does("rate:10")).given(OPERATOR_RATE).after(set("per_second", json!(2))),
         case("redirect", Redirect(OWN), does("failed https://acme.example/in")).given(OLD_URL),
-        case("redirect a former customer's", Redirect(OWN), refused(403, "another customer")).given(OLD_URL).given(FORMER_CUSTOMER),
+        case("redirect a former customer's", Redirect(OWN), does("generation:1 | receiver_changed")).given(OLD_URL).given(FORMER_CUSTOMER),
 
         case("hold", Hold(OWN), does("hold:customer")),
         case("hold under an operator's hold", Hold(OWN), does("hold:operator")).given(OPERATOR_HOLD),

@@ -1510,6 +1510,14 @@ create trigger deliveries_erase_sealed_body
     execute function postrider.erase_sealed_body();
 $text$),
 
+(0, 'postrider.queue_migrations', true, -61, $text$redirected urls$text$,
+'b2923a34992d03da818a6750e189778b634370a0d12518a710eacf29827fbc71e56e7243e2521558534e4b505936f5ad',
+'{postrider.webhook_endpoints}'::text[],
+$text$alter table postrider.webhook_endpoints add column redirected_urls bytea[];
+comment on column postrider.webhook_endpoints.redirected_urls is
+    'Those of former_urls that a change has redirected. An attempt sends its customer''s deliveries to the current URL.';
+$text$),
+
 (1, 'postrider.identity_migrations', true, 1, $text$reference domain$text$,
 '5796cbcf235ba9594990953f850dfad4f72c58df25abf8cbf9eb7e83d09b8381b6ad8c3a2422d5d3ed27ab5ffa4c662d',
 '{postrider_identity.accounts,postrider_identity.oidc_clients,postrider_identity.sessions,postrider_identity.sessions,postrider_identity.oidc_clients,postrider_identity.oidc_authorization_codes,postrider_identity.oidc_authorization_codes,postrider_identity.sessions}'::text[],
@@ -2282,7 +2290,7 @@ $text$)
     end loop;
 
     if newer is not null then
-        if missing <> '[]' or (select c.oldest_migration from postrider.compatibility c) > 60 then
+        if missing <> '[]' or (select c.oldest_migration from postrider.compatibility c) > 61 then
             raise exception 'postrider: a newer release has migrated the database (%): use that release', newer;
         end if;
     end if;

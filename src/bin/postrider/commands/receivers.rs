@@ -5,6 +5,7 @@ use std::fmt::Debug;
 
 use chrono::SecondsFormat;
 use clap::{Args, Subcommand};
+use postrider::channels::Webhook;
 use postrider::channels::holds::similar_names;
 use postrider::internal::search::{Criteria, PlanRequest};
 use postrider::queue::{BulkAction, Filter, Period};
@@ -102,10 +103,8 @@ pub(crate) enum ReceiverCommand<F: ReceiverFlags> {
         id: String,
         #[command(flatten)]
         given: Box<SettingsArguments<F>>,
-        /// Send its pending and failed deliveries to the new URL too. Without this, each keeps the old one until you
-        /// retry it.
-        #[arg(long)]
-        redirect_waiting: bool,
+        #[command(flatten)]
+        waiting: WaitingArguments,
     },
     /// Send a test message, and print the result.
     ///
@@ -147,6 +146,19 @@ pub(crate) struct SettingsArguments<F: ReceiverFlags> {
     by: OperatorArgument,
 }
 
+/// The choice about a receiver's pending and failed deliveries.
+#[derive(Debug, Args)]
+pub(crate) struct WaitingArguments {
+    /// Send its pending and failed deliveries to the new or current URL. A new URL of a webhook endpoint does this by
+    /// default.
+    #[arg(long)]
+    redirect_waiting: bool,
+    /// Leave its pending and failed deliveries at the old URL until you retry them. This is the default, except for a
+    /// webhook endpoint.
+    #[arg(long, requires = "url", conflicts_with = "redirect_waiting")]
+    keep_waiting: bool,
+}
+
 #[derive(Debug, Args)]
 pub(crate) struct ActionArguments {
     /// The receiver's id. For an endpoint, also its customer; for a stream or a destination, also its name.
@@ -160,7 +172,8 @@ pub(crate) async fn run<F: ReceiverFlags>(
     subcommand: &ReceiverCommand<F>,
 ) -> Result<String, Failure> {
     let timeout = match subcommand {
-        ReceiverCommand::Set { redirect_waiting: true, .. } | ReceiverCommand::Remove { .. } => BULK_TIMEOUT,
+        ReceiverCommand::Set { waiting, .. } if waiting.redirect_waiting => BULK_TIMEOUT,
+        ReceiverCommand::Remove { .. } => BULK_TIMEOUT,
         _ => COMMAND_TIMEOUT,
     };
     with_locking_session(timeout, global, TIMEOUT_HINT, async |connection| run_in_session(connection, subcommand).await)
@@ -174,9 +187,7 @@ async fn run_in_session<F: ReceiverFlags>(
     match subcommand {
         ReceiverCommand::List { name, json } => list_receivers::<F>(connection, name.as_deref(), *json).await,
         ReceiverCommand::Add { only, given } => add_receiver(connection, only, given).await,
-        ReceiverCommand::Set { id, given, redirect_waiting } => {
-            change_receiver(connection, id, given, *redirect_waiting).await
-        }
+        ReceiverCommand::Set { id, given, waiting } => change_receiver(connection, id, given, waiting).await,
         ReceiverCommand::Test { id } => test_receiver::<F>(connection, id).await,
         ReceiverCommand::Hold(action) => hold_receiver::<F>(connection, action).await,
         ReceiverCommand::Release(action) => release_receiver::<F>(connection, action).await,
@@ -238,11 +249,12 @@ async fn change_receiver<F: ReceiverFlags>(
     connection: &mut ReconnectingSession<'_>,
     id: &str,
     arguments: &SettingsArguments<F>,
-    redirect: bool,
+    waiting: &WaitingArguments,
 ) -> Result<String, Failure> {
     let mut change = Change::default();
     change.url = arguments.url.clone();
-    change.redirect_waiting = redirect;
+    change.redirect_waiting = waiting.redirect_waiting;
+    change.keep_waiting = waiting.keep_waiting;
     let add_arguments = None;
     change.settings = arguments.flags.settings(add_arguments);
     let networks = dev_mark::allowed_networks(connection, &arguments.networks).await?;
@@ -264,9 +276,10 @@ async fn change_receiver<F: ReceiverFlags>(
 
     print_stderr(format!("changed {} {}", F::Kind::NOUN, format_shell_argument::<F>(connection, &receiver).await));
     networks.reminder(arguments.url.as_deref()).into_iter().for_each(print_stderr);
-    if redirect {
+    if waiting.redirect_waiting || redirected > 0 {
         print_stderr(format!("deliveries redirected: {redirected}"));
-    } else if arguments.url.is_some() {
+    }
+    if waiting.redirect_waiting || arguments.url.is_some() {
         warn_of_old_url::<F>(connection, &receiver.id).await?;
     }
     Ok(String::new())
@@ -383,7 +396,9 @@ pub(super) async fn warn_of_old_url<F: ReceiverFlags>(connection: &mut PgConnect
             F::COMMAND_NAME,
             format_shell_argument::<F>(connection, &receiver).await
         );
-        print_stderr(format!("deliveries that keep the old URL: {left}; {redirect} sends them to the new one"));
+        let is_endpoint = receiver.channel == Webhook::channel_name();
+        let except = if is_endpoint { ", except a former customer's and those whose caller chose the URL" } else { "" };
+        print_stderr(format!("deliveries that keep the old URL: {left}; {redirect} sends them to the new one{except}"));
     }
     Ok(())
 }

@@ -62,11 +62,6 @@ impl EditableReceiver for Endpoints {
     fn parse_settings(submitted: &SubmittedForm<'_>, admin: &Admin) -> Result<EndpointSettings, ValidationError> {
         let customer = submitted.changed_text("customer");
         let event_types = submitted.changed_list("event_types");
-        if customer.is_some() && submitted.changed_text("url").is_some() && submitted.form.get("redirect").is_some() {
-            let why =
-                "the earlier customer's messages would go to the new URL; clear this box, or save the customer first";
-            return Err(ValidationError::for_input("redirect", why));
-        }
         check_endpoint(customer.as_deref(), None).map_err(|error| ValidationError::for_input("customer", error))?;
         check_endpoint(None, event_types.as_deref())
             .map_err(|error| ValidationError::for_input("event_types", error))?;

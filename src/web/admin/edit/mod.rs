@@ -31,7 +31,6 @@ use crate::channels::logout::Clients;
 use crate::channels::scim::Destinations;
 use crate::channels::ssf::Streams;
 use crate::channels::webhook::Endpoints;
-use crate::channels::webhook::has_former_customer_backlog;
 use crate::outbound::Destination;
 use crate::queue;
 use crate::receivers::third_party::{BEGIN_SQL, LockRetries, is_lock_or_idle_timeout};
@@ -145,9 +144,7 @@ impl ReceiverForm {
         let mut inputs = K::form_inputs(receiver.url.as_deref(), Some(&details));
         if receiver.url.is_some() {
             let label = "If the URL changes, send its pending and failed deliveries to the new one";
-            let is_safe = !has_former_customer_backlog(&mut connection, &receiver).await?;
-            let warning = "Some were recorded for an earlier customer, and the current one would get them.";
-            inputs.insert(1, Input::checkbox("redirect", label, is_safe).hint(if is_safe { "" } else { warning }));
+            inputs.insert(1, Input::checkbox("redirect", label, true));
         }
         let unfinished = [backlog.pending.to_string(), backlog.failed.to_string()];
         Ok(Self { receiver: Some(receiver), inputs, backlog_counts: unfinished })
@@ -256,7 +253,7 @@ async fn save_receiver<K: EditableReceiver>(
         }
         Some(receiver) => {
             let redirect_waiting = url.is_some() && submitted.form.get("redirect").is_some();
-            let change = Change { url, redirect_waiting, settings };
+            let change = Change { url, redirect_waiting, keep_waiting: !redirect_waiting, settings };
             let changed = receivers::change(&kind, &mut transaction, receiver, &change, &admin.0.policy, by).await?;
             (receiver.id.clone(), Some(changed))
         }
@@ -277,9 +274,10 @@ async fn redirect_backlog<K: EditableReceiver>(request: ActionRequest) -> Respon
             find_receiver::<K>(&mut transaction, &request.form).await?.ok_or(PageError::NoReceiver(K::NOUN))?;
         let change = Change { redirect_waiting: true, ..Change::default() };
         let policy = &request.context.admin.0.policy;
-        receivers::change(&K::default(), &mut transaction, &receiver, &change, policy, request.operator()).await?;
+        let by = request.operator();
+        let changed = receivers::change(&K::default(), &mut transaction, &receiver, &change, policy, by).await?;
         transaction.commit().await?;
-        Ok(page_path(&receiver, &[("done", "redirected")]))
+        Ok(page_path(&receiver, &[("done", if changed.redirected > 0 { "redirected" } else { "saved" })]))
     };
     request.context.redirect(retry_on_lock_timeout(redirect).await)
 }

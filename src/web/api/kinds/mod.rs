@@ -38,7 +38,7 @@ pub(super) struct ReceiverFields {
     /// Its whole channel is held, so it gets nothing even without a hold of its own.
     pub(super) is_channel_held: bool,
     /// How many of its pending and failed deliveries keep an earlier URL. A retry, a replay or a change with
-    /// `redirect_waiting=true` sends them to this one. Lists leave it out.
+    /// `redirect_waiting=true` sends them to this one, except a former customer's. Lists leave it out.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub(super) at_old_url: Option<u64>,

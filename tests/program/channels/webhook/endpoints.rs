@@ -141,7 +141,8 @@ async fn a_login_reaches_only_the_server_that_it_was_registered_with_and_a_new_u
     site.send("acme", "invoice.paid", json!("before the change")).await;
 
     site.webhooks(&[&["set", &id, "--url", &url(&new)], &LOOPBACK[..]].concat()).await.failed(2, &["--webhook-key"]);
-    set(&site, &id, &["--url", &url(&new), "--bearer-file", &token]).await.ok();
+    set(&site, &id, &["--url", &url(&stranger), "--customer", "globex"]).await.failed(2, &["headers do not follow"]);
+    set(&site, &id, &["--url", &url(&new), "--bearer-file", &token, "--keep-waiting"]).await.ok();
     site.send("acme", "invoice.paid", json!("after the change")).await;
     let _serve = site.serve_with("webhook=1h..1h", &[]).await;
     for (receiver, login) in [(old, "Bearer old"), (&new, "Bearer new")] {

@@ -2,6 +2,7 @@
 
 mod endpoints;
 mod overload;
+mod redirect;
 mod targets;
 
 use std::collections::HashMap;

@@ -423,7 +423,6 @@ pub async fn manage_endpoint(customer: &Customer, id: EndpointId, new_url: &str)
     // Change its URL, also for the messages that wait. A setting that is `None` stays, so name `*` for all event types.
     let mut change = Change::<EndpointSettings>::default();
     change.url = Some(new_url.into());
-    change.redirect_waiting = true;
     change.settings.description = Some("billing".into());
     customer.change(id, change).await?;
 

@@ -147,8 +147,8 @@ async fn a_form_saves_only_what_its_operator_changed() {
     page.trouble("acme", 1, "404", None).await;
     let form = page.get(&format!("{ENDPOINT}?owner={id}")).await;
     shows(&page.follow(&page.submit(&form, &[]).await).await, &["Nothing was changed"], &[]);
-    let moved = page.submit(&form, &[("url", "https://other.example.com/"), ("customer", "globex")]).await;
-    assert!(moved.0 == 422 && moved.2.contains("earlier customer"), "{}", moved.2);
+    let moved = page.submit(&form, &[("customer", "globex")]).await;
+    assert!(moved.0 == 422 && moved.2.contains("the new one would get them"), "{}", moved.2);
 
     page.sql("update postrider.webhook_endpoints set url = 'https://meanwhile.example.com/'").await;
     page.follow(&page.submit(&form, &[("event_types", "a.b c.*"), ("per_second", ""), ("is_ordered", "")]).await).await;
@@ -161,17 +161,15 @@ async fn a_form_saves_only_what_its_operator_changed() {
 }
 
 #[tokio::test]
-async fn a_new_url_does_not_get_the_messages_of_an_earlier_customer_by_default() {
+async fn a_new_url_never_gets_the_messages_of_an_earlier_customer() {
     let page = Page::start().await;
     let (id, _) = page.add_endpoint(&[("url", "https://acme.example.com/")]).await;
     page.trouble("acme", 1, "404", Some("2 hours")).await;
-    let form = async || page.get(&format!("{ENDPOINT}?owner={id}")).await;
-    shows(&form().await, &[], &["an earlier customer"]);
-    page.follow(&page.submit(&form().await, &[("customer", "globex")]).await).await;
-    shows(&form().await, &["an earlier customer"], &[]);
-    let saved = page.follow(&page.submit(&form().await, &[("url", "https://globex.example.com/")]).await).await;
+    let form = page.get(&format!("{ENDPOINT}?owner={id}")).await;
+    page.follow(&page.submit(&form, &[("customer", "globex"), ("url", "https://globex.example.com/")]).await).await;
+    let saved = page.follow(&page.post(&format!("{ENDPOINT}/redirect"), &[("owner", &id)]).await).await;
     assert_eq!(page.sql("select destination from postrider.deliveries").await, ["https://acme.example.com/"]);
-    shows(&saved, &["keep an earlier URL: 1", "an earlier customer"], &[]);
+    shows(&saved, &["keep an earlier URL: 1", "an earlier customer"], &["go to the new URL"]);
 }
 
 #[tokio::test]

@@ -38,9 +38,10 @@ async fn a_customer_chooses_neither_order_nor_long_texts_but_may_send_back_what_
     assert!(!serve.get("/admin/receivers").await.1.contains(&description), "lists shorten a description");
 
     // Each server keeps its headers for as long as a delivery goes there.
+    let keep = format!("{own}?redirect_waiting=false");
     for server in 0..=10 {
         let moved =
-            acme.send(&own, json!({ "url": format!("https://{server}.example.com/in"), "bearer": "own" })).await;
+            acme.send(&keep, json!({ "url": format!("https://{server}.example.com/in"), "bearer": "own" })).await;
         assert_eq!(moved.status, if server < 10 { 200 } else { 422 }, "{moved:?}");
         site.send("acme").await;
     }
