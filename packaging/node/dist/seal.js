@@ -5,7 +5,7 @@ import { shown, switches } from "./shown.js";
 const VERSION = 1;
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
-/** In place of a key, this word says that mail is to be stored in clear. */
+/** In place of a key, this word asks for mail in clear. */
 const NO_KEY = "none";
 const MAKE_ONE = "Create a key with `postrider keys generate-secret FILE`.";
 const TEXT = "If you have the text of a key, use `new SealKey(text)`.";

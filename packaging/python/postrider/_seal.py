@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from ._shown import shown, switches
 
-# In place of a key, this word says that mail is to be stored in clear.
+# In place of a key, this word asks for mail in clear.
 NO_KEY = "none"
 _VERSION = b"\x01"
 _NONCE_BYTES = 12

@@ -6,9 +6,9 @@ import os
 import re
 import sys
 import unittest
-from contextlib import asynccontextmanager
 import urllib.error
 import urllib.request
+from contextlib import asynccontextmanager
 from importlib.metadata import version
 from pathlib import Path
 from typing import Any
@@ -91,15 +91,14 @@ class Guides(unittest.TestCase):
 
             async def forgets(source: str, address: str) -> None:
                 exec(source, names)
-                async with names["lifespan"](None):
-                    async with asynccontextmanager(names["get_session"])() as session:
-                        manager = names["UserManager"](SQLAlchemyUserDatabase(session, User))
-                        await manager.forgot_password(
-                            await manager.user_db.create({"email": address, "hashed_password": "old"})
-                        )
-                        if source == hook:
-                            token = arrived(address)["text"].strip().partition("token=")[2]
-                            self.assertEqual((await manager.reset_password(token, "new")).email, address)
+                async with names["lifespan"](None), asynccontextmanager(names["get_session"])() as session:
+                    manager = names["UserManager"](SQLAlchemyUserDatabase(session, User))
+                    await manager.forgot_password(
+                        await manager.user_db.create({"email": address, "hashed_password": "old"})
+                    )
+                    if source == hook:
+                        token = arrived(address)["text"].strip().partition("token=")[2]
+                        self.assertEqual((await manager.reset_password(token, "new")).email, address)
 
             asyncio.run(forgets(hook, new_address()))
             with self.assertRaisesRegex(RuntimeError, "without a commit"):
