@@ -50,6 +50,7 @@ pub(crate) const QUEUE_FUNCTIONS: &[SqlFunction] = sql_functions! {
         "release_owners",
         "results",
         "schedule",
+        "set_subject",
         "try_call",
         "update_lagging_key",
         "with_attempt",

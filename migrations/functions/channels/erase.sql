@@ -189,9 +189,11 @@ begin
         ids := array(select unnest(ids) except select unnest(goodbyes));
         -- Her addresses have gone with her account, so a later call can find this mail only by its subject.
         person := coalesce(postrider.account_id(named), (array_remove(accounts, null))[1]);
-        update postrider.deliveries d set subject = person::text
-         where d.id = any (goodbyes) and person is not null and d.subject = d.owner
-           and d.owner = postrider.mail_owner(null, d.payload #>> '{message,address}')::text;
+        perform postrider.set_subject(array(
+            select d.id
+              from postrider.deliveries d
+             where d.id = any (goodbyes) and person is not null and d.subject = d.owner
+               and d.owner = postrider.mail_owner(null, d.payload #>> '{message,address}')::text), person);
     end if;
 
     perform postrider.erase_deliveries(ids);

@@ -79,6 +79,7 @@ select postrider.remove_account('ida'::label), postrider_identity.purge_account(
 select * from postrider_identity.erase_accounts(null, '10@RCPT.example'::label)
 select postrider.put_account('Eve', 'Eve', 'eve@rcpt.example'), postrider.log_out('Eve'), postrider.log_out('eve') as other
 select * from postrider.erase('Eve'::label, 'EVE@rcpt.example'::label, array['letters'::label])
+select postrider.set_subject(array[postrider.enqueue('letters', 'ida', 'home', '1')], postrider.account_id('Ida')) is null
 select postrider.lower_forms('Ida@rcpt.example'::label)
 select postrider.address_keys('token Ida@rcpt.example-5c0a for <eve@id.example>'::label)
 insert into postrider.events (id, kind, payload, is_act) values ('00000000000000000000000000000007', 'owner_held', '{"by": "token I+a@rcpt.example-5c0a"}', true)
