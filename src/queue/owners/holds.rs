@@ -10,9 +10,11 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use sqlx::postgres::PgRow;
 use sqlx::{Connection, FromRow, PgConnection, Row};
+use uuid::Uuid;
 
 use super::customer_holds;
 use crate::model::hold::HoldKind;
+use crate::model::names::{ANNOUNCEMENT, EMAIL};
 use crate::queue::operate::action_log::log_actions;
 use crate::queue::operate::single::Operator;
 use crate::queue::sql::was_asked_to_wait;
@@ -68,19 +70,37 @@ impl Hold {
 /// endpoints. Use READ COMMITTED, because a higher isolation level misses an endpoint that is added during the
 /// transaction.
 ///
-/// **For mail, get `owner` from [`owners_meant`](crate::channels::owners_meant),** which has an example. The stored
-/// owner of an e-mail is a UUID. With an address or your own id of an account, this call returns true and holds
-/// nothing.
+/// The owner of an e-mail is a UUID. [`owners_meant`](crate::channels::owners_meant) finds it for an address or for
+/// your own id of an account, and has an example.
 ///
 /// # Errors
-/// The database failed.
+/// [`sqlx::Error::InvalidArgument`] if `channel` is a mail channel and `owner` can own no mail, as with an address. The
+/// caller's transaction can continue then. Any other error means that the database failed.
 pub async fn hold(
     connection: &mut PgConnection,
     channel: &ChannelName,
     owner: &str,
     by: &Operator,
 ) -> Result<bool, sqlx::Error> {
+    if [EMAIL, ANNOUNCEMENT].contains(&channel.as_str()) && !can_own_mail(connection, channel, owner).await? {
+        return Err(sqlx::Error::InvalidArgument(format!(
+            "nothing was held, because the owner of a mail in {channel} is a UUID in lower case; \
+             postrider::channels::owners_meant finds the owners for an address or an account"
+        )));
+    }
     hold_with_kind(connection, channel, owner, HoldKind::Operator, by).await
+}
+
+/// A UUID may be held before its first mail. Any other owner was chosen by a host that recorded the delivery by hand.
+async fn can_own_mail(connection: &mut PgConnection, channel: &ChannelName, owner: &str) -> Result<bool, sqlx::Error> {
+    if Uuid::try_parse(owner).is_ok_and(|id| id.to_string() == owner) {
+        return Ok(true);
+    }
+
+    let has_mail = sqlx::query_scalar(
+        "select exists (select from postrider.deliveries d where d.channel = $1 and d.owner = $2 and d.status <> 'succeeded')",
+    );
+    has_mail.bind(channel.as_str()).bind(owner).fetch_one(connection).await
 }
 
 /// Like [`hold`], for any kind. Each hold replaces one that is probed, and an operator's replaces an automatic

@@ -4,6 +4,7 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use postrider::Limits;
+use postrider::channels::{Announcement, Email, owners_meant};
 use postrider::queue::{self, HoldKind, ProblemState, Why};
 use postrider_actors::laws::{Harness, channel};
 use postrider_actors::{Queue, Reason, Retention, Verdict};
@@ -43,6 +44,22 @@ async fn nothing_ages_during_a_hold_that_no_claim_has_seen() {
         assert!(lease.age < channel().max_age, "{values}: {:?}", lease.age);
         let _ = postgres.end(&lease, Verdict::Succeeded).await;
     }
+}
+
+#[tokio::test]
+async fn a_hold_of_mail_refuses_a_name_that_would_hold_nothing() {
+    let database = support::database().await;
+    let (transaction, by) = (&mut database.pool().begin().await.unwrap(), operator());
+    for channel in [Email::channel_name(), Announcement::channel_name()] {
+        for name in ["ada@rcpt.example", "42", "0190B5A4-8C7E-7C3A-9D52-3F1E6A7B8C9D"] {
+            let refused = queue::hold(transaction, &channel, name, &by).await.unwrap_err();
+            assert!(refused.to_string().contains("owners_meant"), "{refused}");
+            for owner in owners_meant(transaction, &channel, name).await.unwrap() {
+                assert!(queue::hold(transaction, &channel, &owner, &by).await.unwrap());
+            }
+        }
+    }
+    assert_eq!(queue::holds(transaction, None, None, 100).await.unwrap().len(), 6);
 }
 
 #[tokio::test]
