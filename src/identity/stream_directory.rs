@@ -71,6 +71,21 @@ async fn find_recipients(
         .collect()
 }
 
+/// Fails for a user of the host's own tables, because the token would name her by a UUID that no receiver knows.
+///
+/// Only events that serve streams alone are checked. Refusing another would also undo its logouts or SCIM changes.
+async fn check_account_exists(connection: &mut PgConnection, account: AccountId) -> Result<(), sqlx::Error> {
+    let exists = statement::query_scalar("select exists (select from postrider_identity.accounts a where a.id = $1)");
+    if exists.bind(account).fetch_one(connection).await? {
+        return Ok(());
+    }
+
+    Err(sqlx::Error::InvalidArgument(format!(
+        "no security event was recorded, because Postrider's tables have no account {account}; \
+         for a user of your own tables, call postrider.tell_streams with the sub of your ID tokens"
+    )))
+}
+
 #[async_trait]
 impl StreamDirectory for ReferenceDirectory {
     fn reads_reference_tables(&self) -> bool {
@@ -83,6 +98,9 @@ impl StreamDirectory for ReferenceDirectory {
         event: EventType,
         account: AccountId,
     ) -> Result<Vec<StreamRecipient>, sqlx::Error> {
+        if event == EventType::CredentialChange {
+            check_account_exists(connection, account).await?;
+        }
         find_recipients(connection, event.as_str(), account).await
     }
 
@@ -92,6 +110,9 @@ impl StreamDirectory for ReferenceDirectory {
         event: RiscEvent,
         account: AccountId,
     ) -> Result<Vec<StreamRecipient>, sqlx::Error> {
+        if matches!(event, RiscEvent::RecoveryInformationChanged | RiscEvent::AccountCredentialChangeRequired) {
+            check_account_exists(connection, account).await?;
+        }
         find_recipients(connection, event.as_str(), account).await
     }
 

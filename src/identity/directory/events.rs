@@ -102,10 +102,9 @@ impl Event for SessionRevoked {
 /// A credential of an account was created, changed, revoked or deleted. The reference domain records this event with
 /// its notices about passkeys. A host records it for every other kind of credential, for example a password.
 ///
-/// **If your users have ids of your own, call `postrider.tell_streams` instead,** with the `sub` of your ID tokens. The
-/// setting `ssf` reads only Postrider's tables. It would name such a user by the UUID in `account`, which no receiver
-/// knows. This event fits if your accounts are in those tables, or if you build the channel with your own
-/// `StreamDirectory`.
+/// The setting `ssf` names the user by the UUID in `account`, and refuses this event if Postrider's tables lack that
+/// account. If the `sub` of your ID tokens is an id of your own, build the channel with your own `StreamDirectory`, or
+/// call `postrider.tell_streams`:
 ///
 /// ```
 /// # async fn host(transaction: &mut sqlx::PgConnection) -> Result<(), sqlx::Error> {

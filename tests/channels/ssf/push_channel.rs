@@ -1,10 +1,13 @@
 //! The requests and tokens that are pushed to a receiver.
 
-use postrider::channels::ssf::{AccountDisabledReason, EventType, StreamStatus, SubjectClaim, SubjectFormat};
+use postrider::channels::ssf::{
+    AccountDisabledReason, Credential, CredentialChange, EventType, Initiator, StreamStatus, SubjectClaim,
+    SubjectFormat,
+};
 use postrider::identity::directory::Notice;
 use postrider::identity::{
-    AccountEnabled, CredentialChangeRequired, RecoveryInformationChanged, delete_account, disable_account,
-    enable_account, notify, request_recovery, request_stream_verification, set_subject_claim,
+    AccountEnabled, CredentialChangeRequired, CredentialChanged, RecoveryInformationChanged, delete_account,
+    disable_account, enable_account, notify, request_recovery, request_stream_verification, set_subject_claim,
 };
 use serde_json::json;
 
@@ -210,6 +213,33 @@ async fn account_lifecycle_events_keep_the_address_after_deletion() {
         assert_eq!(claims["sub_id"], ada);
     }
     assert_eq!(told.len(), expected.len());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_event_for_an_account_that_the_directory_lacks_is_refused() {
+    let world = SsfFixture::new().await;
+    let receiver = world.answering(&["202 Accepted"]).await;
+    let stream = world.telling_all("rp", push(&receiver, "/events"), SubjectClaim::Both).await;
+    let (transaction, recorder) = (&mut world.database.pool().begin().await.unwrap(), world.recorder());
+    let own_user = sqlx::query_scalar("select postrider.account_id('42')");
+    let own_user = own_user.fetch_one(&mut **transaction).await.unwrap();
+
+    for account in [own_user, world.account] {
+        let (credential, change, by) = (Credential::Password, CredentialChange::Update, Initiator::User);
+        for recorded in [
+            recorder.record(transaction, &CredentialChanged { account, credential, change, by }).await,
+            recorder.record(transaction, &RecoveryInformationChanged { account }).await,
+            recorder.record(transaction, &CredentialChangeRequired { account }).await,
+        ] {
+            let refusal = recorded.err().map(|error| format!("{error:?}"));
+            assert_eq!(refusal.is_some(), account == own_user, "{refusal:?}");
+            assert!(refusal.is_none_or(|refusal| refusal.contains("tell_streams")));
+        }
+    }
+
+    let subjects = sqlx::query_scalar("select subject from postrider.deliveries where owner = $1");
+    let subjects: Vec<String> = subjects.bind(stream.to_string()).fetch_all(&mut **transaction).await.unwrap();
+    assert_eq!(subjects, vec![world.account.to_string(); 3]);
 }
 
 /// joserfc refuses a token with any claim that the specifications do not have.
