@@ -1,4 +1,4 @@
-//! Keeps `sslmode=verify-ca` working in a host that links a second provider of rustls.
+//! Keeps sqlx's mode `VerifyCa` working in a host that links a second provider of rustls.
 
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use sqlx::postgres::{PgConnectOptions, PgSslMode};

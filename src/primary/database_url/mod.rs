@@ -11,7 +11,8 @@
 //!   counts before one for a socket's folder. It warns if the two passwords differ.
 //! - `PGHOSTADDR` applies only if the URL names no host, and `PGPORT` applies to every host without a port.
 //! - `+` means a space in every parameter except `password`. An `@` in a database's name must be written as `%40`.
-//! - It trusts the public certificate authorities in addition to `sslrootcert`, and warns of that with `verify-ca`.
+//! - It trusts the public certificate authorities in addition to `sslrootcert`. So `verify-ca` checks the server's name
+//!   too, like `verify-full`.
 //! - It verifies a server's certificate only if that is of X.509 version 3 and does not have `CA:TRUE`.
 //! - `target_session_attrs=any` takes no standby, because nothing can be sent from one. Values that ask for a standby
 //!   are refused.
@@ -215,6 +216,7 @@ mod tests {
             ("requiressl=1", "Require"),
             ("sslmode=verify-full&ssl=true", "VerifyFull"),
             ("sslmode=require&sslrootcert=ca.pem", "VerifyCa"),
+            ("sslmode=verify-ca&sslrootcert=ca.pem", "VerifyFull"),
             ("sslrootcert=system", "VerifyFull"),
             ("channel_binding=prefer&gssencmode=disable&ssl_min_protocol_version=TLSv1.2&sslcrl=", "Prefer"),
             ("sslrootcert=system&sslmode=require", "weak sslmode"),

@@ -141,6 +141,9 @@ fn resolve_mode(mode: Option<&str>, roots: Option<&str>) -> Result<PgSslMode, Ur
                 url_error("has sslrootcert=system with a weak sslmode").with_advice("write sslmode=verify-full")
             );
         }
+        // sqlx always trusts the public authorities too. Without a check of the name, anyone's certificate would pass.
+        (Some(PgSslMode::VerifyCa), _) => PgSslMode::VerifyFull,
+        // `require` promises only encryption. As in libpq, roots add a check of the authority.
         (Some(PgSslMode::Require), Some(_)) => PgSslMode::VerifyCa,
         (mode, _) => mode.unwrap_or_default(),
     })

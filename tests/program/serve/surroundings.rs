@@ -36,9 +36,15 @@ async fn a_log_that_cannot_be_written_ends_no_delivery() {
 #[tokio::test]
 async fn a_refused_certificate_of_the_database_gets_advice_about_certificates() {
     let own = Ca::of_server(&["127.0.0.1"], |_| ());
-    for (identity, advice) in [(own.identity(), "CA:FALSE"), (Ca::new().certify(&["127.0.0.1"]), "PGSSLROOTCERT")] {
+    let trusted = Ca::new();
+    for (identity, ca, mode, advice) in [
+        (own.identity(), &own, "verify-full", "CA:FALSE"),
+        (Ca::new().certify(&["127.0.0.1"]), &own, "verify-full", "PGSSLROOTCERT"),
+        // A public authority would certify a stranger in the same way.
+        (trusted.certify(&["stranger.example"]), &trusted, "verify-ca", "lacks the URL's host"),
+    ] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (address, root) = (listener.local_addr().unwrap(), own.path().display());
+        let (address, root) = (listener.local_addr().unwrap(), ca.path().display());
         let tls = TlsAcceptor::from(std::sync::Arc::new(identity.server_config()));
         tokio::spawn(async move {
             while let Ok((mut stream, _)) = listener.accept().await {
@@ -47,7 +53,7 @@ async fn a_refused_certificate_of_the_database_gets_advice_about_certificates() 
                 _ = tls.accept(stream).await;
             }
         });
-        let url = format!("postgresql://app@{address}/app?sslmode=verify-full&sslrootcert={root}");
+        let url = format!("postgresql://app@{address}/app?sslmode={mode}&sslrootcert={root}");
         let done = run(&["deliveries", "list", "--database-url", &url]).await;
         assert!(done.stderr.contains(advice) && !done.stderr.contains("the server runs"), "{done:?}");
     }
