@@ -266,7 +266,7 @@ CREATE CONSTRAINT TRIGGER deliveries_claimed_are_claimable AFTER UPDATE OF claim
 -- Erases the content of a mail or a simple message at its success. Erases sealed content, or schedules that, however
 -- the delivery ends.
 CREATE TRIGGER deliveries_erase_sealed_body AFTER UPDATE OF status ON postrider.deliveries
-    FOR EACH ROW WHEN (new.status <> 'pending' AND new.status <> old.status AND ((new.channel = ANY (ARRAY['announcement', 'email'])) OR new.owner = 'provider' AND new.payload ? 'postrider_simple') AND (new.payload -> 'message') ?|
+    FOR EACH ROW WHEN (new.status <> 'pending' AND ((new.channel = ANY ('{announcement,email}'::text[])) OR new.owner = 'provider' AND new.payload ? 'postrider_simple') AND (new.payload -> 'message') ?|
         CASE
             WHEN new.status = 'succeeded' THEN '{body,clear,fields,mime,notice,sealed,subject}'::text[]
             ELSE '{sealed}'::text[]

@@ -1497,13 +1497,14 @@ create constraint trigger delivery_holds_uncover_at_commit
 $text$),
 
 (0, 'postrider.queue_migrations', true, -60, $text$erasure at success$text$,
-'89d38f5b991c19055a7a434625c4e00cf3f6d658317e3390f14f2cf127d94ffe0b47401c3a8c6e08450b2da24c0a9b0a',
+'45ad9fb9dd6ca37031e875a7d5442f5c8306eafdd3719ff62405aeb3ad0d0f83a1d9d9b754b127bd7b1fdaedd31d49bd',
 '{postrider.deliveries,postrider.deliveries}'::text[],
 $text$drop trigger deliveries_erase_sealed_body on postrider.deliveries;
 create trigger deliveries_erase_sealed_body
     after update of status on postrider.deliveries
-    for each row when (new.status <> 'pending' and new.status <> old.status
-                       and (new.channel in ('announcement', 'email') or (new.owner = 'provider' and new.payload ? 'postrider_simple'))
+    for each row when (new.status <> 'pending'
+                       and (new.channel = any ('{announcement,email}')
+                            or (new.owner = 'provider' and new.payload ? 'postrider_simple'))
                        and new.payload -> 'message' ?| case when new.status = 'succeeded'
                                                             then '{body,clear,fields,mime,notice,sealed,subject}'::text[]
                                                             else '{sealed}'::text[] end)
