@@ -163,7 +163,8 @@ pub struct PendingCount {
     pub channel: ChannelName,
     /// Deliveries that wait or are being attempted.
     pub pending: u64,
-    /// Time since the oldest of them was created or last retried by an operator. Zero if none is pending.
+    /// Time since the oldest of them was created, reached the end of its delay, or was last retried by an operator.
+    /// Zero if none is pending, or if all are still delayed.
     pub oldest_age: Duration,
 }
 

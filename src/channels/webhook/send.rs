@@ -96,6 +96,9 @@ impl<'a> WebhookEvent<'a> {
 
     /// Delays the messages, as [`NewDelivery::after`](crate::NewDelivery::after) does.
     ///
+    /// At an ordered endpoint, later messages wait for a delayed one. But a message whose delay reaches the channel's
+    /// maximum age, a day by default, takes no place in the order.
+    ///
     /// ```
     /// use postrider::WebhookEvent;
     /// use std::time::Duration;

@@ -58,7 +58,7 @@ pub enum InvalidDelivery {
         /// The name of the field.
         field: &'static str,
     },
-    /// A text is too long, or the field `delay` reaches the maximum age.
+    /// A text is too long, or the field `delay` reaches the delivery's own maximum age.
     #[error("{}", format_too_long(.field, *.got, *.limit))]
     TooLong {
         /// The name of the field.
@@ -85,8 +85,8 @@ impl InvalidDelivery {
 fn format_too_long(field: &str, got: usize, limit: usize) -> String {
     match field {
         DELAY_FIELD_NAME => format!(
-            "the delay of {got} s reaches the maximum age of {limit} s, so the delivery would never be sent; record it later, or \
-             raise the maximum age"
+            "the delay of {got} s reaches the maximum age of {limit} s, so the delivery would never be sent; its own \
+             maximum age counts from the recording, so add the delay to it, or leave it out"
         ),
         _ => format!("{field} has {got} bytes, more than the limit of {limit}"),
     }
@@ -206,16 +206,19 @@ impl NewDelivery {
 
     /// Delays the send until at least `delay` after the recording, by the database's clock.
     ///
-    /// The maximum age counts from the recording, so a delay that reaches it is refused. The recorder allows a
-    /// delay of ten years or more, for deliveries that wait to be [fetched](crate::queue::fetch).
+    /// The channel's maximum age counts from the end of the delay. The delivery's [own](Self::with_max_age) counts from
+    /// the recording, so a delay that reaches it is refused. Later deliveries of its ordering key wait for it.
+    ///
+    /// With a delay of ten years or more, the delivery waits to be [fetched](crate::queue::fetch), and its age counts
+    /// from the recording.
     pub fn after(mut self, delay: Duration) -> Self {
         self.delay = delay;
         self.waits_to_be_fetched = delay >= MIN_DELAY_TO_BE_FETCHED;
         self
     }
 
-    /// Lets the delivery fail unsent at this age, if the maximum age of its channel is not shorter. An operator's retry
-    /// removes this limit.
+    /// Lets the delivery fail unsent this long after its recording, unless it reaches the maximum age of its channel
+    /// first. An operator's retry removes this limit.
     ///
     /// # Errors
     /// The age is shorter than a microsecond.

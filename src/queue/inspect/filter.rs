@@ -31,8 +31,8 @@ pub struct Filter {
     pub ordering_key: Option<String>,
     /// With this error in the last attempt.
     pub error: Option<Reason>,
-    /// In their status for longer than this. While a delivery is pending, this counts from its creation or the last
-    /// retry by an operator.
+    /// In their status for longer than this. While a delivery is pending, this counts from its creation, the end of
+    /// its delay, or the last retry by an operator.
     pub older_than: Option<Duration>,
 }
 

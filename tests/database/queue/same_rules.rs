@@ -233,7 +233,8 @@ async fn every_call_refuses_a_delay_that_reaches_its_own_maximum_age() {
     let connection = &mut database.connect().await;
     let minutes = |count: u64| Duration::from_secs(count * 60);
     let says_why = |error: String| error.contains("would never be sent");
-    for (delay, max_age, is_refused) in [(59, 999, false), (9, 10, false), (10, 10, true), (3650 * 24 * 60, 10, false)]
+    for (delay, max_age, is_refused) in
+        [(59, 999, false), (60, 999, false), (9, 10, false), (10, 10, true), (3650 * 24 * 60, 10, false)]
     {
         let late = delivery("owner", "subject").after(minutes(delay)).with_max_age(minutes(max_age)).unwrap();
         let rust = recorder().record(connection, &Asked(vec![(name("laws"), late)])).await;

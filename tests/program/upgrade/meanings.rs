@@ -50,22 +50,27 @@ impl SettingsFixture {
 }
 
 #[tokio::test]
-async fn a_reminder_is_refused_only_by_the_maximum_age_of_a_real_service() {
+async fn a_reminder_is_refused_only_by_its_own_maximum_age() {
     let (site, reminder) = (SettingsFixture::new().await, "'Trial ends', 'Hello', delay => '7 days'");
     site.record(1, reminder).await.unwrap();
-    assert!(site.record(1, &format!("{reminder}, max_age => '6 days'")).await.is_err());
+    let too_short = site.record(1, &format!("{reminder}, max_age => '6 days'")).await;
+    assert!(too_short.unwrap_err().contains("reaches the maximum age of 518400 s"));
     let mut dev = site.command(&["dev"], &[]);
     dev.env("DATABASE_URL", site.database.superuser_url());
     let dev = Serve::of(&site.scratch, dev).await;
     site.record(1, reminder).await.unwrap();
     dev.terminate().await;
-    let in_a_week = "select count(*) from postrider.deliveries where due_at > now() + '167 hours'";
-    assert_eq!(sqlx::query_scalar::<_, i64>(in_a_week).fetch_one(site.database.pool()).await.unwrap(), 2);
-
     site.serve(&[]).await.terminate().await;
-    assert!(site.record(1, reminder).await.unwrap_err().contains("reaches the maximum age of 86400 s"));
+    site.record(1, reminder).await.unwrap();
     site.serve(&[("POSTRIDER_MAX_AGE", "email=8d")]).await.terminate().await;
     site.record(1, reminder).await.unwrap();
+    let in_a_week = "select count(*) from postrider.deliveries where due_at > now() + '167 hours'";
+    assert_eq!(sqlx::query_scalar::<_, i64>(in_a_week).fetch_one(site.database.pool()).await.unwrap(), 4);
+
+    let week_and_an_hour = std::time::Duration::from_secs(169 * 3600);
+    postrider::host::testing::let_pass(&mut site.database.connect().await, week_and_an_hour).await.unwrap();
+    let _serve = site.serve(&[]).await;
+    eventually(TIMEOUT, "all reminders arrive", async || site.relay.received().len() == 4).await;
 }
 
 #[tokio::test]
