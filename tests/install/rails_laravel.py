@@ -152,12 +152,9 @@ class Application:
         marked = "channel <> 'email' and metadata::text ~ 'news'"
         self.assertEqual(self.asks(f"select count(distinct owner) from postrider.deliveries where {marked}"), "102")
 
-    def test_a_refused_from_raises_and_leaves_the_transaction_usable(self):
-        # Only a running replica restricts the domains.
-        self.acts("reset ada@example.com")
-        self.deliver()
-        self.assertIn("mail from the domain other.example is not allowed", self.acts("refused bob@example.com"))
-        self.assertEqual(self.asks("select count(*) from users"), "2")
+    def test_a_refused_recipient_raises_and_leaves_the_transaction_usable(self):
+        self.assertIn("recipient number 1 is not an e-mail address", self.acts("refused bob@example.com"))
+        self.assertEqual(self.asks("select count(*) from users"), "1")
 
     def test_a_reset_without_a_usable_key_stores_no_token(self):
         self.variables["POSTRIDER_SEAL_KEY"] = "seal.key"

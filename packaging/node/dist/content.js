@@ -2,7 +2,7 @@
 import { encoded, encodedBytes } from "./attachments.js";
 import { checkParts } from "./content-rules.js";
 import { refuse, refuseSize } from "./errors.js";
-import { checkedOrigin } from "./mime.js";
+import { checkMime } from "./mime.js";
 import { toJson, wellFormed } from "./sql.js";
 import { blanked, isObject } from "./templates.js";
 const MOST_BYTES = 16 * 1024 * 1024;
@@ -34,7 +34,7 @@ export function contentArguments(content) {
 }
 /**
  * Throws if `send_mail` would refuse this content in clear. Also returns the arguments that let the database check the
- * senders' domains and the template.
+ * template.
  */
 export function plaintextOf(content) {
     const given = Object.entries(content).flatMap(([name, [type, value]]) => {
@@ -58,7 +58,8 @@ export function plaintextOf(content) {
         throw new TypeError(`A finished MIME message cannot be combined with ${others}. Put that into the message.`);
     }
     const plaintext = Buffer.concat([Buffer.from("M"), mime]);
-    return [plaintext, { headers: ["jsonb", checkedOrigin(plaintext.subarray(1))] }];
+    checkMime(plaintext.subarray(1));
+    return [plaintext, {}];
 }
 function checkSize(size) {
     if (size > MOST_BYTES) {

@@ -1,12 +1,11 @@
 /** The rules of `postrider.sender_of_mime` for a finished message. */
 import { isUtf8 } from "node:buffer";
-import { addressIn, isMailbox } from "./addresses.js";
+import { isMailbox } from "./addresses.js";
 import { refuse } from "./errors.js";
 const ONE_SENDER = "Pass one address, as ada@example.com or Ada <ada@example.com>, without a comment after it. " +
     "Quote a name that contains @ or parentheses.";
 const FIELD = /^[0-9A-Za-z][!-9;-~]*:/;
-/** Returns the headers From and Sender with nothing but their domains, which only the database can check. */
-export function checkedOrigin(mime) {
+export function checkMime(mime) {
     // One character for each byte, without the byte-order mark.
     const message = mime.toString("latin1").replace(/^\xef\xbb\xbf/, "");
     if (!FIELD.test(message)) {
@@ -21,16 +20,14 @@ export function checkedOrigin(mime) {
     if (!fields.every((field) => FIELD.test(field))) {
         refuse("the MIME message has a malformed header", "Put an empty line between the headers and the body.");
     }
-    const origin = ["Sender", "From"].flatMap((name) => {
+    for (const name of ["Sender", "From"]) {
         const [field, second] = fields.filter((each) => each.toLowerCase().startsWith(`${name.toLowerCase()}:`));
         if (field === undefined) {
-            return [];
+            continue;
         }
         const value = Buffer.from(field.slice(name.length + 1), "latin1");
         if (second !== undefined || !isUtf8(value) || !isMailbox(value.toString())) {
             refuse(`the header ${name} of the MIME message is not one e-mail address`, ONE_SENDER);
         }
-        return [[name, `a@${addressIn(value.toString())?.split("@").at(-1)}`]];
-    });
-    return Object.fromEntries(origin);
+    }
 }

@@ -3,7 +3,7 @@
 import { type Attachment, encoded, encodedBytes } from "./attachments.js";
 import { checkParts, type Parts } from "./content-rules.js";
 import { refuse, refuseSize } from "./errors.js";
-import { checkedOrigin } from "./mime.js";
+import { checkMime } from "./mime.js";
 import { type Arguments, toJson, wellFormed } from "./sql.js";
 import { blanked, isObject } from "./templates.js";
 
@@ -55,7 +55,7 @@ export function contentArguments(content: Content): Arguments {
 
 /**
  * Throws if `send_mail` would refuse this content in clear. Also returns the arguments that let the database check the
- * senders' domains and the template.
+ * template.
  */
 export function plaintextOf(content: Arguments): [Buffer, Arguments] {
   const given = Object.entries(content).flatMap(([name, [type, value]]) => {
@@ -79,7 +79,8 @@ export function plaintextOf(content: Arguments): [Buffer, Arguments] {
     throw new TypeError(`A finished MIME message cannot be combined with ${others}. Put that into the message.`);
   }
   const plaintext = Buffer.concat([Buffer.from("M"), mime]);
-  return [plaintext, { headers: ["jsonb", checkedOrigin(plaintext.subarray(1))] }];
+  checkMime(plaintext.subarray(1));
+  return [plaintext, {}];
 }
 
 function checkSize(size: number): void {

@@ -8,7 +8,7 @@ from ._addresses import address_in
 from ._attachments import Attachment, encoded, encoded_bytes
 from ._content import checked_parts
 from ._errors import Refusal, invalid, too_large
-from ._mime import checked_origin
+from ._mime import check_mime
 from ._seal import SealKey
 from ._sql import Arguments, Call, to_json, value_of, values_of
 from ._templates import blanked
@@ -60,7 +60,7 @@ def mail_call(
 
 
 def _plaintext(content: Arguments, attachments: list[dict[str, str]]) -> tuple[bytes, Arguments]:
-    """Also returns the arguments that let the database check the senders' domains and the template."""
+    """Also returns the arguments that let the database check the template."""
     given: dict[str, Any] = {
         name: str(value) if kind == "text" else value for name, (kind, value) in content.items() if value is not None
     }
@@ -73,7 +73,8 @@ def _plaintext(content: Arguments, attachments: list[dict[str, str]]) -> tuple[b
         raise TypeError(
             f"A finished MIME message cannot be combined with {', '.join(others)}. Put that into the message."
         )
-    return b"M" + mime, {"headers": ("jsonb", checked_origin(mime))}
+    check_mime(mime)
+    return b"M" + mime, {}
 
 
 def _addresses(recipients: Sequence[str]) -> list[str]:

@@ -2,7 +2,7 @@
 
 import re
 
-from ._addresses import address_in, is_mailbox
+from ._addresses import is_mailbox
 from ._errors import invalid
 
 _ONE_SENDER = (
@@ -12,8 +12,7 @@ _ONE_SENDER = (
 _FIELD = re.compile(b"[0-9A-Za-z][!-9;-~]*:")
 
 
-def checked_origin(mime: bytes) -> dict[str, str]:
-    """Returns the headers From and Sender with nothing but their domains, which only the database can check."""
+def check_mime(mime: bytes) -> None:
     lines = mime.removeprefix(b"\xef\xbb\xbf").replace(b"\r\n", b"\n")
     if not _FIELD.match(lines):
         raise invalid(
@@ -27,7 +26,6 @@ def checked_origin(mime: bytes) -> dict[str, str]:
     header = lines.partition(b"\n\n")[0].removesuffix(b"\n").replace(b"\t", b" ").replace(b"\n ", b" ").split(b"\n")
     if not all(map(_FIELD.match, header)):
         raise invalid("the MIME message has a malformed header", "Put an empty line between the headers and the body.")
-    origin = {}
     for name in ("Sender", "From"):
         start = f"{name.lower()}:".encode()
         if values := [line[len(start) :] for line in header if line[: len(start)].lower() == start]:
@@ -35,5 +33,3 @@ def checked_origin(mime: bytes) -> dict[str, str]:
             value = re.sub("[\udc80-\udcff]", "\0", values[0].decode(errors="surrogateescape"))
             if len(values) > 1 or not is_mailbox(value):
                 raise invalid(f"the header {name} of the MIME message is not one e-mail address", _ONE_SENDER)
-            origin[name] = f"a@{str(address_in(value)).rpartition('@')[2]}"
-    return origin

@@ -43,7 +43,7 @@ impl Office {
         let renderer = Renderer::from_folder(&letterhead, &templates.join("own")).unwrap();
         let from = Mailbox { name: None, address: EmailAddress::parse("post@mill.example").unwrap() };
         let seal_key = || SealKey::new(&key(1)).unwrap();
-        let mailer = Mailer::new(from, renderer, Some(world.smtp())).with_seal_keys(vec![seal_key()]);
+        let mailer = Mailer::new(from, renderer, Some(world.smtp())).with_seal_keys(vec![seal_key()]).with_any_domain();
         let subsystem = world.start_with(Channels::new(vec![Arc::new(Email::without_links(mailer))]).unwrap()).await;
         let offers = "select exists (select from postrider.replicas where channels #> '{email,offers}' ? 'domains')";
         let has_offered = async || sqlx::query_scalar(offers).fetch_one(world.database.pool()).await.unwrap();

@@ -114,7 +114,7 @@ Artisan::command('act {action} {argument?}', function (string $action, ?string $
         case 'refused':
             DB::transaction(function () use ($argument) {
                 try {
-                    send('postrider', news()->from('news@other.example')->sender('news@shop.example'));
+                    send('postrider', news()->to(str_repeat('a', 65).'@example.com'));
                 } catch (QueryException $error) {
                     echo $error->getPrevious()->getMessage(), "\n";
                     User::create(['email' => $argument]);

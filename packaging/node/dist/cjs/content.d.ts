@@ -18,6 +18,6 @@ export interface Content {
 export declare function contentArguments(content: Content): Arguments;
 /**
  * Throws if `send_mail` would refuse this content in clear. Also returns the arguments that let the database check the
- * senders' domains and the template.
+ * template.
  */
 export declare function plaintextOf(content: Arguments): [Buffer, Arguments];

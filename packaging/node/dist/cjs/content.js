@@ -38,7 +38,7 @@ function contentArguments(content) {
 }
 /**
  * Throws if `send_mail` would refuse this content in clear. Also returns the arguments that let the database check the
- * senders' domains and the template.
+ * template.
  */
 function plaintextOf(content) {
     const given = Object.entries(content).flatMap(([name, [type, value]]) => {
@@ -62,7 +62,8 @@ function plaintextOf(content) {
         throw new TypeError(`A finished MIME message cannot be combined with ${others}. Put that into the message.`);
     }
     const plaintext = Buffer.concat([Buffer.from("M"), mime]);
-    return [plaintext, { headers: ["jsonb", (0, mime_js_1.checkedOrigin)(plaintext.subarray(1))] }];
+    (0, mime_js_1.checkMime)(plaintext.subarray(1));
+    return [plaintext, {}];
 }
 function checkSize(size) {
     if (size > MOST_BYTES) {

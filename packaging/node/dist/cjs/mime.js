@@ -1,15 +1,14 @@
 "use strict";
 /** The rules of `postrider.sender_of_mime` for a finished message. */
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.checkedOrigin = checkedOrigin;
+exports.checkMime = checkMime;
 const node_buffer_1 = require("node:buffer");
 const addresses_js_1 = require("./addresses.js");
 const errors_js_1 = require("./errors.js");
 const ONE_SENDER = "Pass one address, as ada@example.com or Ada <ada@example.com>, without a comment after it. " +
     "Quote a name that contains @ or parentheses.";
 const FIELD = /^[0-9A-Za-z][!-9;-~]*:/;
-/** Returns the headers From and Sender with nothing but their domains, which only the database can check. */
-function checkedOrigin(mime) {
+function checkMime(mime) {
     // One character for each byte, without the byte-order mark.
     const message = mime.toString("latin1").replace(/^\xef\xbb\xbf/, "");
     if (!FIELD.test(message)) {
@@ -24,16 +23,14 @@ function checkedOrigin(mime) {
     if (!fields.every((field) => FIELD.test(field))) {
         (0, errors_js_1.refuse)("the MIME message has a malformed header", "Put an empty line between the headers and the body.");
     }
-    const origin = ["Sender", "From"].flatMap((name) => {
+    for (const name of ["Sender", "From"]) {
         const [field, second] = fields.filter((each) => each.toLowerCase().startsWith(`${name.toLowerCase()}:`));
         if (field === undefined) {
-            return [];
+            continue;
         }
         const value = Buffer.from(field.slice(name.length + 1), "latin1");
         if (second !== undefined || !(0, node_buffer_1.isUtf8)(value) || !(0, addresses_js_1.isMailbox)(value.toString())) {
             (0, errors_js_1.refuse)(`the header ${name} of the MIME message is not one e-mail address`, ONE_SENDER);
         }
-        return [[name, `a@${(0, addresses_js_1.addressIn)(value.toString())?.split("@").at(-1)}`]];
-    });
-    return Object.fromEntries(origin);
+    }
 }

@@ -21,14 +21,14 @@ class Content(unittest.TestCase):
         self.addCleanup(self.connection.close)
         self.recorder = Recorder(self.connection, seal_key=KEY)
 
-    def test_the_database_sees_only_the_shape_of_sealed_fields_and_the_domain_of_a_sealed_author(self) -> None:
+    def test_the_database_sees_only_the_shape_of_sealed_fields_and_nothing_of_a_sealed_author(self) -> None:
         spy = mock.Mock(cursor=lambda: cursor)
         cursor = mock.Mock(fetchone=lambda: ['{"value": []}'])
         Recorder(spy, seal_key=KEY).send_mail("ada@club.test", template="t", fields={"a": ["xyzzy", 4.5, True, None]})
         Recorder(spy, seal_key=KEY).send_mail("ada@club.test", mime=b"From: Xyzzy <xyzzy@b.test>\n\nxyzzy")
         first, second = (call.args[1] for call in cursor.execute.call_args_list)
         self.assertIn('{"a":["",0,false,null]}', first)
-        self.assertIn('{"From":"a@b.test"}', second)
+        self.assertNotIn("@b.test", str(second))
 
     def test_ten_megabytes_are_recorded_and_read_back_sealed_or_not(self) -> None:
         files = (

@@ -79,7 +79,7 @@ class Backend(TestCase):
         self.assertRegex("".join(logs.output), "^WARNING:postrider:Dropped a mail to 1 .*not an e-mail address")
         self.assertEqual(len(recorded_mail(connection, seal_key())), 2)
 
-    def test_a_reset_from_a_domain_that_serve_does_not_allow_is_only_logged_as_the_production_guide_says(self) -> None:
+    def test_a_reset_from_a_domain_that_serve_does_not_allow_waits_and_one_without_a_key_is_logged(self) -> None:
         User.objects.create_user("ada", "ada@club.test", "a password")
         with connection.cursor() as cursor:
             cursor.execute(REPLICA)
@@ -87,14 +87,15 @@ class Backend(TestCase):
         self.assertTrue(form.is_valid())
         # The usual text of the mail needs the URLs of a reset.
         text = "registration/password_reset_subject.txt"
-        [refusal] = [block.strip() for block in printed("docs/platforms.md", "text") if "is not allowed" in block]
-        for changed, cause in (({}, refusal), ({"POSTRIDER_SEAL_KEY": None}, "no key to seal")):
-            with override_settings(DEBUG=False, **changed), redirect_stderr(StringIO()) as log:
-                form.save("shop.example", email_template_name=text, from_email="post@news.shop.example")
-            [line] = log.getvalue().splitlines()
-            self.assertIn(cause, line)
-            self.assertNotRegex(line, "ada@|Password reset")
+        with override_settings(DEBUG=False, POSTRIDER_SEAL_KEY=None), redirect_stderr(StringIO()) as log:
+            form.save("shop.example", email_template_name=text, from_email="post@news.shop.example")
+        [line] = log.getvalue().splitlines()
+        self.assertIn("no key to seal", line)
+        self.assertNotRegex(line, "ada@|Password reset")
         self.assertEqual(recorded_mail(connection), [])
+
+        form.save("shop.example", email_template_name=text, from_email="post@news.shop.example")
+        self.assertEqual(len(recorded_mail(connection, seal_key())), 1)
 
     def test_an_error_that_may_quote_the_mail_is_logged_by_its_class(self) -> None:
         with self.assertLogs("postrider", "WARNING") as logs:

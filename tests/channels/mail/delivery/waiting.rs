@@ -134,6 +134,8 @@ async fn claims_do_not_read_a_backlog_of_large_mail_again_for_each_one_that_is_s
           from postrider.deliveries, generate_series(1, 1000);
         update postrider.deliveries set ready_at = now() - interval '1 min';
         create sequence public.reads;
+        -- Nothing can be deleted through the view, and the copies need the body after the first success.
+        create or replace function postrider.release_bodies(events uuid[]) returns void language sql as '';
         alter table postrider.bodies rename to counted;
         create view postrider.bodies as select * from postrider.counted where nextval('public.reads') > 0";
     sqlx::raw_sql(backlog).execute(pool).await.unwrap();

@@ -34,7 +34,7 @@ when "news"
   NewsMailer.news(bcc: bcc, delivery_method_options: { bulk: true, reference: "news" }).deliver_now
 when "refused"
   User.transaction do
-    NewsMailer.news(from: "news@other.example", return_path: "news@shop.example").deliver_now
+    NewsMailer.news(to: "#{"a" * 65}@example.com").deliver_now
   rescue ActiveRecord::StatementInvalid => error
     puts error.message
     add_user.call

@@ -40,7 +40,7 @@ async fn each_attempt_keeps_its_code_and_duration_and_the_content_of_mail_is_wit
     assert!(shown.contains("alert") && shown.contains(" ms ") && shown.contains(" 250"), "{shown}");
 
     let told = about(connection, DeliveryId::from_uuid(mail)).await.unwrap().unwrap();
-    assert_eq!((told.topic.address.as_deref(), told.withheld), (Some("ada@rcpt.example"), Some(Withheld::Secret)));
+    assert_eq!((told.topic.address.as_deref(), told.withheld), (Some("ada@rcpt.example"), Some(Withheld::Sealed)));
     assert!(!json!(told).to_string().contains("s3cret"), "{told:?}");
     let envelope = json!({ "kind": "mail", "address": "ada@rcpt.example" });
     for (content, withheld) in [
@@ -48,7 +48,9 @@ async fn each_attempt_keeps_its_code_and_duration_and_the_content_of_mail_is_wit
         (json!({ "sealed": "AQID", "recipients": ["eve@rcpt.example"] }), Withheld::Sealed),
         (json!({}), Withheld::Sealed),
     ] {
-        let store = "update postrider.deliveries set payload = jsonb_build_object('message', $2 || $3) where id = $1";
+        let store =
+            "update postrider.deliveries set payload = jsonb_build_object('message', $2 || $3), erased_at = null
+                      where id = $1";
         sqlx::query(store).bind(mail).bind(&envelope).bind(content).execute(&mut *connection).await.unwrap();
         let told = about(connection, DeliveryId::from_uuid(mail)).await.unwrap().unwrap();
         assert_eq!((&told.payload["message"], told.withheld), (&envelope, Some(withheld)));

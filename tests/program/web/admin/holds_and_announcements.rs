@@ -157,11 +157,11 @@ async fn a_withdrawal_cancels_one_announcement_and_no_other_mail() {
     shows(&page.get("").await, &["Stays"], &["By API", "By command"]);
     page.run(&["deliveries", "release", "--all-mail", "--by", "kim"]).await.ok();
     page.settled().await;
-    let sent = "select coalesce(an.subject, d.payload #>> '{message,subject}')
+    let sent = "select coalesce(an.subject, d.payload #>> '{message,address}') collate \"C\"
                   from postrider.deliveries d
                   left join postrider_identity.announcements an on an.id::text = d.payload ->> 'announcement'
                  where d.status = 'succeeded' order by 1";
-    assert_eq!(page.sql(sent).await, ["Offer", "Reset", "Stays", "Stays"]);
+    assert_eq!(page.sql(sent).await, ["Stays", "Stays", "ada@rcpt.example", "bob@rcpt.example"]);
     assert_eq!(page.mailbox.received().len(), 4);
 }
 

@@ -77,14 +77,14 @@ test("values that only JavaScript has are sent", async () => {
   }
 });
 
-test("the database sees only the shape of sealed fields, and the domain of a sealed author", async (context) => {
+test("the database sees only the shape of sealed fields, and nothing of a sealed author", async (context) => {
   const query = context.mock.method(client, "query");
   await rolledBack(async () => {
     await recorder.sendMail({ to: "a@club.test", ...join({ name: ["xyzzy", 4.5, true, null] }) } as Mail);
     await recorder.sendMail({ to: "a@club.test", mime: "From: Xyzzy <xyzzy@b.test>\n\nxyzzy" });
   });
   const sent = query.mock.calls.flatMap((call) => (call.arguments as unknown[])[1]);
-  assert.ok(sent.includes('{"name":["",0,false,null]}') && sent.includes('{"From":"a@b.test"}'));
+  assert.ok(sent.includes('{"name":["",0,false,null]}') && !JSON.stringify(sent).includes("@b.test"));
 });
 
 test("ten megabytes are recorded and read back, sealed or not", async () => {

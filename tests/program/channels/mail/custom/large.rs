@@ -82,12 +82,15 @@ async fn a_large_finished_message_or_text_arrives_as_it_was() {
     // Exactly one read long, with the byte before it.
     let mut mime = format!("Subject: s\r\n\r\n{}", ".123456789abcd\r\n".repeat(65_535));
     mime.insert_str(mime.len() - 2, &"x".repeat((1 << 20) - 1 - mime.len()));
-    post.send(Mail::mime(mime.clone()).to("ada@rcpt.example")).await;
     let long = "Grüße\n".repeat(50_000);
-    post.send(Mail::new("s", &long).to("bob@rcpt.example")).await;
+    let mut transaction = post.database.pool().begin().await.unwrap();
+    Mail::mime(mime.clone()).to("ada@rcpt.example").send(&mut transaction).await.unwrap();
+    Mail::new("s", &long).to("bob@rcpt.example").send(&mut transaction).await.unwrap();
+    assert_eq!(support::sql::scalar::<String>(&mut transaction, BODIES).await, "2");
+    transaction.commit().await.unwrap();
     assert!(post.arrived("ada@rcpt.example").await.text().ends_with(&mime));
     assert!(read(&post.arrived("bob@rcpt.example").await)[1] == long.trim_end());
-    assert_eq!(post.database.scalar::<String>(BODIES).await, "2");
+    eventually(TIMEOUT, "the bodies are erased", async || post.database.scalar::<String>(BODIES).await == "0").await;
 }
 
 #[tokio::test]
@@ -107,10 +110,12 @@ async fn a_finished_message_takes_no_more_room_than_its_html_and_is_shown_as_any
         let stored = "select pg_column_size(d.payload) + coalesce(pg_column_size(b.content), 0)
                         from postrider.deliveries d left join postrider.bodies b on b.id = d.event_id where d.id = $1";
         bytes.push(sqlx::query_scalar::<_, i32>(stored).bind(id.as_uuid()).fetch_one(&mut *connection).await.unwrap());
-        database.scalar::<String>("update postrider.deliveries set status = 'succeeded' returning status").await;
-        let shown = about(connection, id).await.unwrap().unwrap();
         let envelope = json!({ "kind": "mail", "address": "ada@rcpt.example" });
-        assert_eq!((&shown.payload["message"], shown.withheld), (&envelope, Some(withheld)));
+        for (status, withheld) in [("pending", withheld), ("succeeded", Withheld::Sealed)] {
+            database.execute(&format!("update postrider.deliveries set status = '{status}' where id = '{id}'")).await;
+            let shown = about(connection, id).await.unwrap().unwrap();
+            assert_eq!((&shown.payload["message"], shown.withheld), (&envelope, Some(withheld)), "{status}");
+        }
     }
     assert!(bytes[1] < bytes[0] + 300 && bytes[2] < mime.len() as i32 + 400, "{bytes:?}");
 
@@ -123,7 +128,12 @@ async fn a_finished_message_takes_no_more_room_than_its_html_and_is_shown_as_any
 async fn a_compressed_body_of_several_parts_is_unpacked_once() {
     let post = Post::start(temp_dir(), "").await;
     let lines: String = (0..110_000).map(|nth| format!("This is the line {nth:11}\r\n")).collect();
-    post.send(Mail::mime(format!("Subject: s\r\n\r\n{lines}")).to("ada@rcpt.example")).await;
+    // Bob's cancelled mail keeps the body from being erased.
+    let mut transaction = post.database.pool().begin().await.unwrap();
+    let mail = Mail::mime(format!("Subject: s\r\n\r\n{lines}")).to("ada@rcpt.example").to("bob@rcpt.example");
+    let ids = mail.send(&mut transaction).await.unwrap();
+    queue::cancel(&mut transaction, ids[1], &Operator::new("kim").unwrap()).await.unwrap();
+    transaction.commit().await.unwrap();
     assert!(post.arrived("ada@rcpt.example").await.text().ends_with(&lines));
     let is_compressed = "select (pg_column_compression(content) is not null)::text from postrider.bodies";
     assert_eq!(post.database.scalar::<String>(is_compressed).await, "true");

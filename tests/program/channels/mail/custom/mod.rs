@@ -139,28 +139,27 @@ async fn a_relay_and_a_sender_are_enough_to_send_any_mail_for_each_tenant() {
 
     let head = "From: \"Shop, Inc.\"\n <post@shop.example>\nTo: to@rcpt.example\nSubject: Invoice\n";
     let body = format!("\nBcc: is only text here\nHello\n{}", "0123456789abcdef\n".repeat(10_000));
-    let id = post
-        .send(
-            Mail::mime(format!("bCC: hidden@rcpt.example,\n\tmore@rcpt.example\n{head}{body}"))
-                .to("hidden@rcpt.example"),
-        )
-        .await;
+    let mail = Mail::mime(format!("bCC: hidden@rcpt.example,\n\tmore@rcpt.example\n{head}{body}"));
+    let mut transaction = connection.begin().await.unwrap();
+    let id = mail.to("hidden@rcpt.example").send(&mut transaction).await.unwrap()[0];
+    // The success erases the body, which the repeat below needs.
+    sqlx::raw_sql("create temporary table body as table postrider.bodies").execute(&mut *transaction).await.unwrap();
+    transaction.commit().await.unwrap();
     let hidden = post.arrived("hidden@rcpt.example").await;
     assert!(hidden.text().ends_with(&format!("{head}{body}").replace('\n', "\r\n")), "{}", hidden.header());
     assert!(!hidden.text().contains("hidden@") && !hidden.text().contains("more@"), "{}", hidden.header());
     assert_eq!(hidden.field("Message-ID").unwrap(), format!("<{id}@shop.example>"));
     assert!(hidden.field("Date").is_some() && hidden.field("DKIM-Signature").unwrap().contains("d=shop.example"));
     post.becomes(id, "succeeded").await;
-    let again = "update postrider.deliveries set status = 'pending', due_at = now(), ready_at = now() where id = $1";
-    sqlx::query(again).bind(id.as_uuid()).execute(&mut connection).await.unwrap();
+    let again = "insert into postrider.bodies select * from body;
+                 update postrider.deliveries
+                    set status = 'pending', due_at = now(), ready_at = now(), erased_at = null
+                  where id = (select id from body)";
+    sqlx::raw_sql(again).execute(&mut connection).await.unwrap();
     eventually(TIMEOUT, "the repeat", async || post.mailbox.received_by("hidden@rcpt.example").len() == 2).await;
     assert!(post.mailbox.received_by("hidden@rcpt.example")[1].bytes == hidden.bytes, "each attempt sends the same");
 
-    for content in ["'s', 't', sender => 'a@bank.example'", r"mime => E'From: A <a@bank.example>\n\nt'"] {
-        let refused = refusal(&post.database, &format!("array['a@rcpt.example'], {content}")).await;
-        assert!(refused.contains("--mail-domain bank.example"), "{refused}");
-    }
-    // The call refuses most of these. The sender must too, because a seal or an earlier release may have hidden them.
+    // The call refuses the last two. The sender must too, because a seal or an earlier release may have hidden them.
     let unchecked = "select postrider.enqueue('email', 'a', 'a', jsonb_build_object('account', gen_random_uuid(), 'message',
                          jsonb_build_object('kind', 'mail', 'address', 'never@rcpt.example', 'mime', encode($1, 'base64'))))";
     for (header, state) in [
@@ -182,6 +181,33 @@ async fn a_relay_and_a_sender_are_enough_to_send_any_mail_for_each_tenant() {
             && log.contains("has no link key (--link-key or POSTRIDER_LINK_KEYS)"),
         "{log}"
     );
+}
+
+#[tokio::test]
+async fn mail_from_another_domain_waits_holds_up_no_other_and_leaves_once_the_domain_is_allowed() {
+    let post = Post::start(temp_dir(), "").await;
+    let offers = "select exists (select from postrider.replicas where channels #> '{email,offers}' ? 'domains')";
+    eventually(TIMEOUT, "the replica names its domains", async || post.database.scalar(offers).await).await;
+    let mut waiting = Vec::new();
+    for mail in [Mail::new("Reset", "hush").with_sender("a@bank.example"), Mail::mime("From: a@bank.example\n\nhush")] {
+        let id = post.send(mail.to("ada@rcpt.example")).await;
+        post.becomes(id, "pending missing_mail_domain").await;
+        waiting.push(id);
+    }
+
+    post.send(Mail::new("Code", "7").to("ada@rcpt.example")).await;
+    assert_eq!(read(&post.arrived("ada@rcpt.example").await)[0], "Code");
+    let summary = run(&["deliveries", "summary", "--database-url", &post.database.url()]).await;
+    assert!(summary.stdout.contains("--mail-domain"), "{summary:?}");
+
+    std::fs::write(post.scratch.join("settings"), "POSTRIDER_MAIL_DOMAINS=bank.example\n").unwrap();
+    post.serve.signal("HUP");
+    for id in waiting {
+        post.becomes(id, "succeeded").await;
+    }
+    assert_eq!(post.mailbox.received_by("ada@rcpt.example").len(), 3);
+    let stored = "select concat(jsonb_agg(payload)) from postrider.deliveries";
+    assert!(!support::reveals(&post.database.scalar::<String>(stored).await, "hush"));
 }
 
 #[tokio::test]

@@ -1,6 +1,7 @@
 //! Events and mail that the API records.
 
 mod bounded;
+mod senders;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
