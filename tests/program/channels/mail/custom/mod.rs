@@ -285,7 +285,8 @@ async fn a_sealed_body_is_erased_when_it_can_no_longer_be_sent() {
     PgQueue::new(database.pool().clone()).clean_up(&Retention::default()).await.unwrap();
     assert_eq!(database.scalar::<String>(kept).await, "refused waits");
     run(&["deliveries", "retry", &ids[4], "--database-url", &url]).await.failed(5, &["sealed content was erased"]);
-    let retried = run(&["deliveries", "retry", "--channel", "email", "--yes", "--database-url", &url]).await;
+    let retry = ["deliveries", "retry", "--channel", "email", "--include", "bounced", "--yes", "--database-url", &url];
+    let retried = run(&retry).await;
     assert!(retried.stderr.contains("left out: Erased: 2.") && retried.stdout == "retried 1 delivery\n", "{retried:?}");
     run(&["deliveries", "cancel", "--channel", "email", "--yes", "--database-url", &url]).await.ok();
     assert_eq!(database.scalar::<String>(&format!("select coalesce(({kept}), 'none')")).await, "none");
