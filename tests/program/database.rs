@@ -7,7 +7,7 @@ use sqlx::{ConnectOptions, PgConnection};
 use uuid::Uuid;
 
 use crate::fixtures::{Receiving, sign_out};
-use support::program::{TIMEOUT, run, signal};
+use support::program::{TIMEOUT, command, run, run_command, secret, signal};
 use support::{TempDirExt, eventually, temp_dir};
 
 async fn connect(data: &Path) -> PgConnection {
@@ -18,6 +18,27 @@ async fn connect(data: &Path) -> PgConnection {
 async fn is_listed(data: &str, id: Uuid, status: &str) -> bool {
     let listed = run(&["deliveries", "list", "--json", "--data", data]).await.json();
     listed.as_array().unwrap().iter().any(|one| one["id"] == id.to_string() && one["status"] == status)
+}
+
+#[tokio::test]
+async fn an_empty_database_url_starts_no_private_database_unless_a_folder_is_named() {
+    let scratch = temp_dir();
+    let (key, file) = (secret(&scratch, "webhook.key"), scratch.arg("settings"));
+    std::fs::write(&file, "DATABASE_URL=\n").unwrap();
+    let serve =
+        |flags: &[&str]| command(&[&["serve", "--listen", "127.0.0.1:0", "--webhook-key", &key], flags].concat());
+
+    for empty in ["", " ", "\"\""] {
+        let mut serve = serve(&[]);
+        serve.env("DATABASE_URL", empty);
+        run_command(serve).await.failed(2, &["DATABASE_URL is empty", "--data"]);
+    }
+    run_command(serve(&["--database-url", ""])).await.failed(2, &["DATABASE_URL is empty"]);
+    run_command(serve(&["--settings", &file])).await.failed(2, &["DATABASE_URL is empty"]);
+
+    let mut in_a_folder = command(&["migrate", "--data", &scratch.arg("data")]);
+    in_a_folder.env("DATABASE_URL", "");
+    run_command(in_a_folder).await.failed(2, &["contains no private PostgreSQL"]);
 }
 
 #[tokio::test]

@@ -85,7 +85,7 @@ pub(super) struct GlobalArguments {
     #[arg(long, global = true, env = "POSTRIDER_SETTINGS", value_name = "FILE")]
     settings: Option<PathBuf>,
 
-    /// The database, as a postgresql:// URL. Default: the private PostgreSQL in --data.
+    /// The database, as a postgresql:// URL. Default: the private PostgreSQL in --data. An empty URL needs --data.
     #[arg(long, global = true, env = "DATABASE_URL", hide_env_values = true, value_name = "URL")]
     pub(super) database_url: Option<String>,
 

@@ -52,14 +52,7 @@ impl CommandDatabase {
     pub(super) async fn open_or_create(global: &GlobalArguments) -> Result<Self, Failure> {
         match configured_url(global) {
             Some(url) => Self::from_url(url, global).await,
-            None => {
-                let data = data_folder(global)?;
-                if std::env::var_os("DATABASE_URL").is_some_and(|url| url.is_empty()) {
-                    let data = data.display();
-                    tracing::warn!(%data, "DATABASE_URL is empty, so the deliveries are in a private PostgreSQL here");
-                }
-                Self::start_private_server(global, data).await
-            }
+            None => Self::start_private_server(global, data_folder(global)?).await,
         }
     }
 
@@ -105,9 +98,20 @@ fn configured_url(global: &GlobalArguments) -> Option<&str> {
     global.database_url.as_deref().filter(|url| !url.is_empty())
 }
 
+/// Whether a URL was given and is empty. Call it only without a [`configured_url`]: the settings leave out a variable
+/// that has only quotes or white space.
+fn has_empty_url(global: &GlobalArguments) -> bool {
+    global.database_url.is_some() || std::env::var_os("DATABASE_URL").is_some()
+}
+
 fn data_folder(global: &GlobalArguments) -> Result<PathBuf, Failure> {
     match &global.data {
         Some(data) => Ok(data.clone()),
+        // A deployment has failed to fill in the URL. A private database would be ready, and the application's messages
+        // would expire in the real one.
+        None if has_empty_url(global) => Err(Failure::new(Exit::Usage, "no database: DATABASE_URL is empty")
+            .advise("set DATABASE_URL or --database-url to your application's database")
+            .advise("for a private PostgreSQL, unset DATABASE_URL or pass --data")),
         None => default_data_folder().map_err(to_failure),
     }
 }

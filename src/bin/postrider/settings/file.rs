@@ -88,6 +88,8 @@ pub(super) fn apply_as_defaults(
         let argument = if copied_variables.contains(&name) { argument.env(Resettable::Reset) } else { argument };
         match raw_values.get(&name).and_then(|text| clean_variable_value(&argument, OsStr::new(strip_comment(text)))) {
             Some(value) => with_default(argument, [value]),
+            // Unlike other empty settings, this one does not count as unset: see `CommandDatabase`.
+            None if name == "DATABASE_URL" && raw_values.contains_key(&name) => with_default(argument, ["".into()]),
             None => argument,
         }
     });
