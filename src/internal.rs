@@ -47,8 +47,8 @@ pub mod database {
 pub mod diagnosis {
     pub use crate::identity::sent_announcements::{SentAnnouncement, announcements_in_progress};
     pub use crate::model::diagnosis::{
-        Diagnosis, Party, Remedy, Severity, StateLabel, UnservedChannel, describe_error, how_to_read_refusal,
-        max_backoff_before_stall, split_advice,
+        Diagnosis, Party, RELEASE_RESTORED_COMMAND, Remedy, Severity, StateLabel, UnservedChannel, describe_error,
+        how_to_read_refusal, max_backoff_before_stall, split_advice,
     };
     pub use crate::queue::inspect::explain::{Explanation, ExplanationLine, read_explanation};
     pub use crate::queue::inspect::problems::overlap::cause_filter;

@@ -88,6 +88,12 @@ CREATE TABLE postrider.channels (
     first_served_at timestamptz,
     -- The tables in which senders of the channel have ever looked for accounts: "host", "reference", or both.
     served_from     text[] NOT NULL DEFAULT '{}'::text[],
+    -- The OIDs of the database and of its table of deliveries, as a sender saw them. A restore has other OIDs.
+    served_in       bigint[],
+    -- The transaction that last wrote served_in. A server that has not reached it yet got the row from a dump.
+    marked_by       xid8,
+    -- When a restore was noticed, until an operator releases it. A hold that began at this time is that of the restore.
+    restored_at     timestamptz,
     PRIMARY KEY (name)
 );
 
@@ -184,6 +190,8 @@ CREATE TABLE postrider.deliveries (
     relay               text,
     -- The id that this relay gave the mail, if it is a UUID or has the form that Amazon SES uses.
     provider_message_id text,
+    -- The OID of this table at recording. If the table has another OID now, the delivery came with a dump.
+    recorded_in         oid DEFAULT 'postrider.deliveries'::regclass,
     PRIMARY KEY (id)
 ) WITH (autovacuum_vacuum_scale_factor=0.02, autovacuum_vacuum_threshold=5000, autovacuum_vacuum_cost_delay=1, fillfactor=50, autovacuum_vacuum_cost_limit=10000);
 

@@ -4,6 +4,7 @@ use postrider_actors::ChannelName;
 use sqlx::{Connection, PgConnection};
 
 use super::{built_in, receiver_names, receivers_named, receivers_of};
+use crate::model::diagnosis::describe_restore;
 use crate::model::names::{ANNOUNCEMENT, EMAIL, WEBHOOK, parse_channel_name};
 use crate::queue::messages::format_timestamp;
 use crate::queue::{self, Filter, HeldChannel, Operator};
@@ -57,12 +58,14 @@ pub struct Notice {
     pub details: String,
 }
 
-/// One notice for each of the `held` channels. The mail channels share the first if both are held.
+/// One notice for each of the `held` channels. The mail channels share the first if both are held. The holds of a
+/// restore get none, because [`restore_notice`] stands for them all.
 pub fn notices(held: &[HeldChannel]) -> Vec<Notice> {
+    let is_restored = held.iter().any(|hold| hold.is_restored);
     let describe = |hold: &HeldChannel| format!("by {} since {}", hold.held_by, format_timestamp(hold.held_since));
     let mut notices = Vec::new();
-    let mut rest = Vec::from_iter(held);
-    if let [hold, other] = Vec::from_iter(held.iter().filter(|hold| is_mail(&hold.channel)))[..] {
+    let mut rest = Vec::from_iter(held.iter().filter(|hold| !hold.is_restored));
+    if let [hold, other] = Vec::from_iter(rest.iter().copied().filter(|hold| is_mail(&hold.channel)))[..] {
         let details = match hold.held_by == other.held_by {
             true => describe(if hold.held_since > other.held_since { hold } else { other }),
             false => format!("{} in {}, and {} in {}", describe(hold), hold.channel, describe(other), other.channel),
@@ -73,12 +76,17 @@ pub fn notices(held: &[HeldChannel]) -> Vec<Notice> {
     notices.extend(rest.into_iter().map(|hold| Notice {
         channel: Some(hold.channel.clone()),
         what: format!("the whole channel {} is held", hold.channel),
-        details: match other_mail(&hold.channel) {
+        details: match other_mail(&hold.channel).filter(|_| !is_restored || hold.channel != EMAIL) {
             Some(other) => format!("{}, but {other} still go out", describe(hold)),
             None => describe(hold),
         },
     }));
     notices
+}
+
+/// Tells operators that the database is restored, and names the command. `None` if none of `held` waits for that.
+pub fn restore_notice(held: &[HeldChannel]) -> Option<String> {
+    held.iter().any(|hold| hold.is_restored).then(describe_restore)
 }
 
 /// The mail that a hold of `channel` does not stop. `None` if it carries no mail.

@@ -10,6 +10,7 @@ use uuid::Uuid;
 
 use crate::queue::is_held;
 use crate::queue::ordering::cancel::{SuccessorAges, cancel_and_unblock, select_ids};
+use crate::queue::restore::read_restore;
 
 /// A pending delivery that its owner can fetch.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,6 +45,11 @@ pub async fn waiting(
     if is_held(connection, channel, Some(owner)).await? || is_held(connection, channel, None).await? {
         return Ok(Vec::new());
     }
+    // The channel has no hold until a sender has noticed the restore.
+    if read_restore(connection).await?.is_some() {
+        return Ok(Vec::new());
+    }
+
     let select = match which {
         Which::All => {
             "select d.id, d.payload::text from postrider.deliveries d

@@ -29,6 +29,7 @@ mod problem_watch;
 mod reads;
 pub(crate) mod record;
 mod replicas;
+mod restore;
 mod rows;
 mod scheduler;
 pub(crate) mod sql;
@@ -147,6 +148,10 @@ pub(crate) use self::replicas::report::{
     ActorReport, ChannelActorHealth, MAX_SILENT_REPLICAS, ReplicaReport, ReplicaState, replica_reports,
 };
 pub use self::replicas::{Replica, Replicas, replicas};
+pub(crate) use self::restore::lift_restore_holds;
+pub use self::restore::release_restored;
+#[cfg(feature = "embed")]
+pub(crate) use self::restore::{hold_if_restored, read_restore};
 pub(crate) use self::rows::{interval, interval_text};
 pub(crate) use self::scheduler::MEDIUM_BODY_BYTES;
 pub(crate) use self::sql::has_one_of_causes;

@@ -85,7 +85,10 @@ impl ProblemWatch {
         let worst_severity = login_verdicts.map(|verdict| verdict.health.severity_for_logins()).min();
         // This process is a replica. So an empty list means that the database has refused even its first heartbeat.
         let is_stopped = snapshot.context.why_stopped().is_some() || !snapshot.context.has_replicas();
-        let severity = if is_stopped { Severity::Critical } else { worst_severity.unwrap_or(Severity::Notice) };
+        // The pings of a copy would hide an outage of production, and a recovery needs an operator.
+        let is_restored = snapshot.context.restore.is_some();
+        let severity =
+            if is_stopped || is_restored { Severity::Critical } else { worst_severity.unwrap_or(Severity::Notice) };
         self.verdict.send_replace(Some(severity));
         Ok(())
     }

@@ -58,7 +58,10 @@ fn log_verdict(is_critical: bool) {
     if is_critical {
         let next = "`postrider deliveries summary` shows the cause. If it says that no replica is running, the \
                     database refuses this replica's writes";
-        tracing::warn!(next, "the monitor gets no pings, because resets or logouts cannot be delivered");
+        tracing::warn!(
+            next,
+            "the monitor gets no pings, because resets or logouts cannot be delivered, or the database was restored"
+        );
     } else {
         tracing::info!("the monitor gets pings again");
     }

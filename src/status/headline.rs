@@ -4,7 +4,9 @@ use chrono::{DateTime, TimeDelta, Utc};
 use serde::Serialize;
 
 use super::AccessWarning;
-use crate::model::diagnosis::{ChannelOutcomes, DeliveryHealth, LOGIN_CRITICAL_CHANNELS, Severity, to_sentence};
+use crate::model::diagnosis::{
+    ChannelOutcomes, DeliveryHealth, LOGIN_CRITICAL_CHANNELS, Severity, describe_restore, to_sentence,
+};
 use crate::model::names;
 use crate::model::policy::MAIL_CHANNELS;
 use crate::queue::QueueSnapshot;
@@ -40,6 +42,10 @@ impl Headline {
             clauses.extend(context.why_unserved(names::EMAIL).map(|why| (Severity::Warning, why.message)));
         } else if clauses.is_empty() {
             clauses.push((Severity::Notice, "this database has no e-mails and no logouts".to_owned()));
+        }
+
+        if context.restore.is_some() {
+            clauses.push((Severity::Warning, describe_restore()));
         }
 
         let warnings = verdicts.iter().filter_map(|(channel, verdict)| channel_warning(channel, verdict));

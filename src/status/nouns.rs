@@ -39,6 +39,7 @@ impl ChannelNouns {
             // The owner of a mail is an id that says nothing to people.
             (None, Some(_), _) if singular == "person" => "One person".to_owned(),
             (None, Some(owner), _) => return (owner.clone(), Some(singular)),
+            _ if problem.is_restored_mail() => "Mail from before the restore".to_owned(),
             _ if is_of_the_channel => "The whole channel".to_owned(),
             _ if problem.diagnosis.party == Party::Relay => "The mail relay".to_owned(),
             (.., least) => format!("{} {plural}", Counted { least: least as u64, more: problem.is_truncated }),

@@ -28,7 +28,8 @@ pub async fn let_pass(connection: &mut PgConnection, time: Duration) -> Result<(
             set turn_at = turn_at - $1, resumed_at = resumed_at - $1, tokens_at = tokens_at - $1,
                 released_at = released_at - $1, operator_released_at = operator_released_at - $1",
         "update postrider.channels
-            set held_since = held_since - $1, released_at = released_at - $1, watched_until = watched_until - $1",
+            set held_since = held_since - $1, released_at = released_at - $1, watched_until = watched_until - $1,
+                restored_at = restored_at - $1",
         "update postrider.webhook_endpoints
             set created_at = created_at - $1, rotated_at = rotated_at - $1, failing_since = failing_since - $1,
                 earlier_rotations = array(select r.at - $1 from pg_catalog.unnest(earlier_rotations) r (at))",

@@ -92,6 +92,8 @@ pub async fn deliver_all(
     if has_other_sender(&mut *pool.acquire().await?, &policies).await? {
         return Err(DeliverError::DatabaseInUse);
     }
+    queue::lift_restore_holds(&mut *pool.acquire().await?).await?;
+
     let options = queue::connect_options(pool.connect_options().as_ref().clone());
     let own_pool = queue::pool_options(DATABASE_TIMEOUT).max_connections(MAX_CONNECTIONS).connect_lazy_with(options);
     let channels = &slots::allocate(channels, NonZeroUsize::MIN, usize::MAX);

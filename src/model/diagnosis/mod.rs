@@ -9,6 +9,7 @@ mod evidence;
 mod health;
 mod label;
 mod replaced;
+mod restore;
 mod rule;
 mod serving;
 #[cfg(any(feature = "embed", feature = "http"))]
@@ -23,6 +24,10 @@ pub use self::health::max_backoff_before_stall;
 pub(crate) use self::health::{ChannelOutcomes, DeliveryHealth, LOGIN_CRITICAL_CHANNELS, RecentSuccesses};
 pub use self::label::StateLabel;
 pub(crate) use self::replaced::{counts_replaced, first_replaced_faults, retain_unrefuted};
+pub use self::restore::RELEASE_RESTORED_COMMAND;
+pub(crate) use self::restore::{
+    RESTORE_HOLD_AUTHOR, RESTORED_MESSAGE, URGENT_MAIL_CHANNEL, describe_restore, restore_advice,
+};
 pub(crate) use self::rule::{DeliveryGroup, DeliveryState, Finding, MAX_NORMAL_REPLY_TIME, OwnerRestrictions};
 pub(crate) use self::serving::{CANNOT_SEND_MESSAGE, SEND_OFF_FLAG, UnservedCause, with_variables};
 pub use self::serving::{UnservedChannel, how_to_send, how_to_serve};
@@ -92,6 +97,8 @@ pub enum Remedy {
     Send,
     /// End the hold.
     Release,
+    /// End the holds that a restore of the database has caused.
+    ReleaseRestored,
     /// Resume the stream.
     Resume,
     /// Cancel the failed deliveries, because a retry is of no use.
@@ -140,6 +147,8 @@ pub(crate) enum DeliverySituation {
         is_whole_channel: bool,
         last_error: Option<AttemptError>,
     },
+    /// It is held because the database was restored.
+    Restored,
     Late(DelayCause),
     /// Two replicas differ in the setting that the text names.
     SettingMismatch(String),
@@ -336,6 +345,7 @@ impl DeliverySituation {
                 diagnose_hold(channel, *kind, by.as_deref(), *is_whole_channel, last_error.as_ref())
                     .with_remedy(Remedy::Release)
             }
+            Self::Restored => restore::diagnose_restore(channel),
             Self::Late(cause) => diagnose_delay(channel, cause),
             Self::SettingMismatch(message) => Diagnosis::new(StateLabel::Mismatch, message).with_advice(
                 Party::Service,

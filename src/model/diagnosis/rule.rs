@@ -57,6 +57,8 @@ pub(crate) struct DeliveryGroup {
     pub(crate) is_due: bool,
     pub(crate) is_late: bool,
     pub(crate) is_test: bool,
+    /// They are urgent mail that came with a dump, and wait for its release.
+    pub(crate) is_set_aside: bool,
     /// They failed over a day ago.
     pub(crate) is_old: bool,
     is_erased: bool,
@@ -154,6 +156,8 @@ pub(crate) struct OwnerRestrictions {
     pub(crate) held_by: Option<String>,
     /// The kind of the owner's own hold.
     pub(crate) hold_kind: Option<HoldKind>,
+    /// A restore of the database has caused the hold.
+    pub(crate) is_restored: bool,
     pub(crate) is_probed: bool,
     pub(crate) turn_at: Option<DateTime<Utc>>,
     pub(crate) was_asked_to_wait: bool,
@@ -164,6 +168,12 @@ pub(crate) struct OwnerRestrictions {
 }
 
 impl OwnerRestrictions {
+    /// Those of mail that is [set aside](DeliveryGroup::is_set_aside).
+    pub(crate) fn restored(since: DateTime<Utc>) -> Self {
+        let held_by = Some(super::RESTORE_HOLD_AUTHOR.to_owned());
+        Self { held_since: Some(since), held_by, is_restored: true, ..Self::default() }
+    }
+
     /// The fault that led to a pause or to an automatic hold.
     pub(crate) fn last_error(&self) -> Option<AttemptError> {
         Some(self.last_error.clone()).filter(|fault| !fault.error.is_empty())
@@ -229,7 +239,9 @@ fn classify_pending(
     stoppage: Option<DelayCause>,
 ) -> DeliverySituation {
     let fault = group.fault.clone();
-    if restrictions.held_since.is_some() {
+    if restrictions.is_restored {
+        DeliverySituation::Restored
+    } else if restrictions.held_since.is_some() {
         // A hold of the whole channel has no kind, and hides the owner's own hold.
         DeliverySituation::Held {
             kind: restrictions.hold_kind.unwrap_or(HoldKind::Operator),

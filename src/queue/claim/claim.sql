@@ -125,6 +125,11 @@ claimed as (
                                where other.is_single and (other.ready_at, other.ctid) < (due.ready_at, due.ctid))))
        -- A direct lease takes all candidates or none: see scheduler/direct.rs.
        and (not {direct} or (select count(*) < $7 and pg_catalog.count(distinct due.owner collate "C") = count(*) from due))
+       -- The database is still the one that this process has checked for a restore: see restore/watch.rs.
+       and ($15::bigint[] is null
+            or $15 = array[(select b.oid::bigint from pg_catalog.pg_database b where b.datname = pg_catalog.current_database()),
+                           'postrider.deliveries'::pg_catalog.regclass::bigint]
+               and not exists (select from postrider.channels c where c.name = $1 and c.served_in <> $15))
        -- A newer delivery has replaced it: see postponed_cancels.rs.
        and (d.dedup_key is null or not exists (select from postrider.postponed_cancels c where c.delivery = d.id))
  returning d.claim_token, d.id, d.owner, d.subject, d.ordering_key, d.destination, d.payload::text as payload,
@@ -173,6 +178,7 @@ select beside.has_lanes, beside.has_postponed, beside.singles_left, beside.serve
 -- $12  the deliveries that need no turn, although their owners are held or paused
 -- $13  the bytes above which a body is large. It is lower while the process has no room for a medium body either
 -- $14  whether a delivery with a large body may begin
+-- $15  the OIDs that the database and its table of deliveries must have, or null
 --
 -- The words in braces become true or false, so that PostgreSQL leaves the unused conditions out of its plan.
 -- by_owner    each share is one owner's. Otherwise there is one share, of the whole channel

@@ -69,6 +69,7 @@ pub(super) async fn lease_due_deliveries(
         .bind(&request.exempt) // $12
         .bind(request.is_mail.then_some(request.max_body_bytes.unwrap_or(LARGE_BODY_BYTES))) // $13
         .bind(request.is_mail.then_some(request.max_body_bytes.is_none())) // $14
+        .bind(context.queue.membership.restores.expected_oids()) // $15
         .fetch_all(connection)
         .await?;
 

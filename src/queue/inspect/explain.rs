@@ -221,6 +221,10 @@ fn build_reasons(finding: &Finding, details: &WaitDetails, has_expired: bool) ->
             let holds_back = (details.behind > 0).then_some(Why::HoldsBack(details.behind));
             return [Why::Failed(since, format_error(fault))].into_iter().chain(holds_back).collect();
         }
+        // Its due time is not its own until the release.
+        DeliverySituation::Restored if group.is_set_aside => {
+            return Vec::from_iter(restraint_reason(finding, details.now));
+        }
         // The lease stays after a failed effect, and is the wait for the next attempt.
         DeliverySituation::Retrying(fault) if !group.is_due && fault.is_failed_effect() => {
             return vec![Why::Backoff(due_at, details.attempt, fault.error.clone())];

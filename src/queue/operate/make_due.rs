@@ -19,6 +19,7 @@ use crate::queue::operate::action_log::BatchedAction;
 use crate::queue::operate::redirect::refresh_destinations;
 use crate::queue::operate::single::{OperateError, Operator, lock_delivery, log_delivery_action};
 use crate::queue::owners::probes::make_next_probe;
+use crate::queue::restore::mail::is_set_aside;
 use crate::queue::rows::interval;
 use crate::queue::scheduler::{EndedOutages, OutageScope};
 use crate::queue::sql::{has_one_of_causes, is_ready, key_times};
@@ -398,6 +399,7 @@ async fn end_delivery_waits(
                 -- Planner hint: `<> 'succeeded'` repeats the condition of the index deliveries_by_owner.
                 and d.status = 'pending' and d.status <> 'succeeded' and d.claim_token is null
                 and d.due_at > greatest(pg_catalog.statement_timestamp(), o.held_until)
+                and (", is_set_aside!(), ") is false
               order by d.id
               limit $3
                 for no key update of d skip locked)

@@ -3,8 +3,11 @@
 use chrono::{DateTime, Utc};
 use postrider_actors::{ChannelName, ChannelPolicy};
 use serde_json::json;
-use sqlx::{Connection, PgConnection};
+use sqlx::postgres::PgArguments;
+use sqlx::query::Query;
+use sqlx::{Connection, PgConnection, Postgres};
 
+use crate::model::diagnosis::{RESTORE_HOLD_AUTHOR, URGENT_MAIL_CHANNEL};
 use crate::queue::operate::action_log::log_action;
 use crate::queue::operate::single::Operator;
 use crate::queue::rows::interval;
@@ -19,6 +22,8 @@ pub struct HeldChannel {
     pub held_since: DateTime<Utc>,
     /// The author of the hold.
     pub held_by: String,
+    /// A restore of the database has caused the hold.
+    pub is_restored: bool,
 }
 
 /// Lists the held channels by name.
@@ -27,7 +32,8 @@ pub struct HeldChannel {
 /// The database failed.
 pub async fn held_channels(connection: &mut PgConnection) -> Result<Vec<HeldChannel>, sqlx::Error> {
     sqlx::query_as(
-        "select c.name as channel, c.held_since, coalesce(c.held_by, 'an operator') as held_by
+        "select c.name as channel, c.held_since, coalesce(c.held_by, 'an operator') as held_by,
+                (c.held_since = c.restored_at) is true as is_restored
            from postrider.channels c
           where c.held_since is not null
           order by c.name",
@@ -62,7 +68,8 @@ pub(crate) async fn hold_channels(
 
 /// Holds all deliveries of `channel`, in all replicas. No attempt begins after this is committed, and attempts in
 /// flight continue. MAX_AGE starts over at the release. Records a `channel_held` event with the operator's name.
-/// Returns false if the channel is already held, or if no process has served it yet.
+/// Returns false if an operator already holds the channel, or if no process has served it yet. The hold outlasts
+/// [`release_restored`](crate::queue::release_restored).
 ///
 /// # Errors
 /// The database failed.
@@ -71,13 +78,17 @@ pub async fn hold_channel(
     channel: &ChannelName,
     by: &Operator,
 ) -> Result<bool, sqlx::Error> {
-    let hold = "update postrider.channels set held_since = pg_catalog.statement_timestamp(), held_by = $2
-                 where name = $1 and held_since is null";
+    let hold = sqlx::query(
+        "update postrider.channels set held_since = pg_catalog.statement_timestamp(), held_by = $2
+          where name = $1 and (held_since is null or held_since = restored_at)",
+    );
+    let hold = hold.bind(channel.as_str()).bind(by.name());
     update_hold_and_log(connection, hold, "channel_held", channel, by).await
 }
 
 /// Releases a channel. The maximum age of all deliveries that waited starts over. Records a `channel_released` event
-/// with the operator's name. Returns false if the channel was not held.
+/// with the operator's name. Returns false if no operator held the channel. In a restored database, the channel then
+/// still waits for [`release_restored`](crate::queue::release_restored).
 ///
 /// # Errors
 /// The database failed.
@@ -86,21 +97,26 @@ pub async fn release_channel(
     channel: &ChannelName,
     by: &Operator,
 ) -> Result<bool, sqlx::Error> {
-    let release = "update postrider.channels
-                      set held_since = null, held_by = null, released_at = pg_catalog.statement_timestamp()
-                    where name = $1 and held_since is not null and $2 is not null";
+    let release = sqlx::query(
+        "update postrider.channels
+            set held_since = case when name <> $2 then restored_at end,
+                held_by = case when name <> $2 and restored_at is not null then $3 end,
+                released_at = pg_catalog.statement_timestamp()
+          where name = $1 and held_since is not null and held_since is distinct from restored_at",
+    );
+    let release = release.bind(channel.as_str()).bind(URGENT_MAIL_CHANNEL).bind(RESTORE_HOLD_AUTHOR);
     update_hold_and_log(connection, release, "channel_released", channel, by).await
 }
 
 async fn update_hold_and_log(
     connection: &mut PgConnection,
-    change: &'static str,
+    change: Query<'_, Postgres, PgArguments>,
     kind: &str,
     channel: &ChannelName,
     by: &Operator,
 ) -> Result<bool, sqlx::Error> {
     let mut transaction = connection.begin().await?;
-    let changed = sqlx::query(change).bind(channel.as_str()).bind(by.name()).execute(&mut *transaction).await?;
+    let changed = change.execute(&mut *transaction).await?;
     if changed.rows_affected() == 0 {
         return Ok(false);
     }

@@ -19,6 +19,7 @@ use crate::model::directory::DirectoryTables;
 use crate::model::mutex::IgnorePoison;
 use crate::model::service::ChannelServingState;
 use crate::queue::connection::retry_on_deadlock::retry_on_deadlock;
+use crate::queue::restore::watch::{CheckingProcess, RestoreWatch};
 use crate::queue::rows::interval;
 use crate::queue::{PgQueue, Reads, declared};
 
@@ -27,6 +28,8 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// A locked channel must delay neither the next heartbeat nor the leaving for long.
 const DECLARE_TIMEOUT: Duration = Duration::from_secs(1);
+/// A large restore takes several calls, so that it silences no heartbeat.
+const RESTORE_CHECK_TIMEOUT: Duration = Duration::from_secs(8);
 /// The time for which a process claims nothing after it has met a delivery that a running host must send.
 const YIELD_TO_HOST_DURATION: Duration = Duration::from_secs(3);
 
@@ -35,6 +38,7 @@ const YIELD_TO_HOST_DURATION: Duration = Duration::from_secs(3);
 pub(in crate::queue) struct Membership {
     services: BTreeMap<String, ChannelServingState>,
     declarations: Vec<(ChannelPolicy, Vec<ErrorKind>)>,
+    pub(in crate::queue) restores: RestoreWatch,
     is_declared: AtomicBool,
     is_registered: AtomicBool,
     /// The time at which its row was inserted, as of the last heartbeat.
@@ -58,11 +62,12 @@ impl Membership {
         services: BTreeMap<String, ChannelServingState>,
         declarations: Vec<(ChannelPolicy, Vec<ErrorKind>)>,
     ) -> Self {
-        Self { services, declarations, ..Self::default() }
+        Self { services, declarations, restores: RestoreWatch::unchecked(), ..Self::default() }
     }
 
     pub(in crate::queue) fn can_claim_in(&self, channel: &ChannelName) -> bool {
         self.services.get(channel.as_str()).is_none_or(|service| !service.is_off)
+            && self.restores.allows_claims()
             && !self.left_to_others.locked().contains(channel.as_str())
             && self.yields_until.locked().get(channel.as_str()).is_none_or(|end| *end <= Instant::now())
     }
@@ -250,6 +255,28 @@ impl PgQueue {
         guard.finish(result)
     }
 
+    /// Holds the database if it was restored. The process claims nothing before this has succeeded once, so call it
+    /// after the channels are declared.
+    pub(crate) async fn check_for_restore(&self) {
+        let Membership { services, restores, is_declared, .. } = &*self.membership;
+        let process = CheckingProcess {
+            is_declared: is_declared.load(Ordering::Relaxed),
+            can_send: services.values().any(ChannelServingState::can_send),
+        };
+        let checking = async {
+            let mut guard = self.acquire_for_upkeep("checking for a restore").await?;
+            let result = Box::pin(restores.check(guard.get()?, process)).await;
+            guard.finish(result)
+        };
+
+        let Ok(Err(error)) = timeout(RESTORE_CHECK_TIMEOUT, checking).await else { return };
+        if restores.allows_claims() {
+            tracing::debug!(%error, "cannot check whether the database was restored");
+        } else {
+            tracing::warn!(%error, "nothing is sent until the check for a restore succeeds; trying again soon");
+        }
+    }
+
     /// Makes one heartbeat. Call it once before the first claim.
     pub(crate) async fn heartbeat(&self) -> Result<(), QueueError> {
         retry_on_deadlock(|| async {
@@ -280,6 +307,7 @@ impl PgQueue {
                 if let Ok(Err(error)) = timeout(DECLARE_TIMEOUT, self.declare_channels()).await {
                     tracing::debug!(%error, "cannot store the channels' settings");
                 }
+                end.run_until_cancelled(self.check_for_restore()).await;
             }
 
             let mut guard = self.acquire_for_upkeep("leaving the replicas").await?;

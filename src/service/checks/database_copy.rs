@@ -1,6 +1,7 @@
-//! Warns of a start with another issuer or webhook key than the database's last one, as on a copy of production.
+//! Warns of a start with other settings than the database's last one, as on a snapshot or a branch of production.
 //!
-//! It stops nothing. A recovery that has lost its keys looks the same, and its password resets must go out.
+//! Those look like a failover, so the queue does not hold them as it holds a restored dump. This check stops nothing
+//! either, because a service may change its issuer, and its password resets must go out.
 
 use std::collections::BTreeMap;
 
@@ -10,6 +11,7 @@ use sqlx::types::Json;
 use super::check::CheckResult;
 use crate::host::channel::Channels;
 use crate::model::diagnosis::SEND_OFF_FLAG;
+use crate::queue::read_restore;
 
 /// Other releases read these from the database.
 type ValuesByFlag = BTreeMap<String, Vec<String>>;
@@ -29,7 +31,7 @@ pub(super) async fn check_changed_settings(
     let Json(previous): Json<ValuesByFlag> = read_previous.fetch_one(&mut *connection).await?;
     if current.iter().any(|(flag, values)| previous.get(flag) != Some(values)) {
         let remember = sqlx::query("update postrider.compatibility set last_settings = last_settings || $1");
-        remember.bind(Json(&current)).execute(connection).await?;
+        remember.bind(Json(&current)).execute(&mut *connection).await?;
     }
 
     // One value in common is enough, so that a rotation gets no warning.
@@ -38,14 +40,15 @@ pub(super) async fn check_changed_settings(
         Some(format!("{flag} is {}, but was {}", values.join(", "), old.join(", ")))
     };
     let changes = Vec::from_iter(current.iter().filter_map(describe_change)).join("; ");
-    if changes.is_empty() {
+    if changes.is_empty() || read_restore(connection).await?.is_some() {
         return Ok(Vec::new());
     }
 
-    let found =
-        format!("if this database is a copy, its real receivers get messages now: since the last start, {changes}");
+    let found = format!(
+        "if this database is a snapshot or a branch, its real receivers get messages now: since the last start, {changes}"
+    );
     let fix = format!(
-        "start a copy with {SEND_OFF_FLAG}; on the real database, make sure that receivers expect the new value"
+        "start such a copy with {SEND_OFF_FLAG}; on the real database, make sure that receivers expect the new value"
     );
     Ok(vec![CheckResult::warn("copy", found, fix)])
 }

@@ -10,10 +10,11 @@ use sqlx::PgConnection;
 use super::check::{CheckResult, CheckVerdict};
 use crate::channels::built_in;
 use crate::channels::holds::notices;
+use crate::model::diagnosis::{RESTORED_MESSAGE, restore_advice};
 use crate::queue::audit::audit;
 use crate::queue::{
     HeldChannel, HoldKind, MissingRights, SchemaError, check_function_privileges, declared, has_identity_schema,
-    held_channels, holds, row_security,
+    held_channels, holds, read_restore, row_security,
 };
 use crate::schema::has_retired_indexes;
 use crate::service::database::{Database, check_schema, check_table_privileges};
@@ -83,6 +84,8 @@ pub async fn run_checks(connection: &mut PgConnection) -> Result<Vec<CheckResult
     let missing_rights = hidden.or(row_security::check_conditional_policies(&mut *connection).await?);
     checks.extend(missing_rights.map(|rights| CheckResult::warn("row security", rights.problem, rights.fix)));
 
+    let restore = read_restore(connection).await?;
+    checks.extend(restore.map(|_| CheckResult::warn("restore", RESTORED_MESSAGE, restore_advice())));
     checks.extend(check_held_channels(&held_channels(connection).await?));
     if has_retired_indexes(connection).await? {
         checks.push(CheckResult::warn(

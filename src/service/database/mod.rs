@@ -11,7 +11,7 @@ use sqlx::PgConnection;
 use sqlx::postgres::PgConnectOptions;
 
 pub use self::connection::*;
-pub use self::migration::migrate;
+pub use self::migration::{hold_if_restored, migrate};
 use super::failure::{Exit, Failure, is_permission_denied};
 use super::settings::Settings;
 use super::settings::naming::SettingNameStyle;

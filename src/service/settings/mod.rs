@@ -397,7 +397,7 @@ pub struct Settings {
     #[arg(help_heading = LIMITS_HEADING)]
     pub hold_after: Vec<(Option<ChannelName>, NonZeroU32)>,
 
-    /// Whether to send. If off, deliveries wait and everything else works. Use it for a restored copy of production,
+    /// Whether to send. If off, deliveries wait and everything else works. Use it for a snapshot of production,
     /// and cancel what must not reach real people.
     #[arg(long, env = "POSTRIDER_SEND", value_name = "on|off", default_value = "on", hide_possible_values = true)]
     #[arg(ignore_case = true, action = ArgAction::Set, value_parser = on_off_parser())]

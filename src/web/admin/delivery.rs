@@ -85,7 +85,7 @@ async fn build_page(context: &RequestContext, id: &str) -> Result<Value, PageErr
 
     let status = row.status.parse::<Status>().ok();
     let is_ordered = row.ordering_key.is_some();
-    let is_held = diagnosis.remedy == Some(Remedy::Release);
+    let is_held = matches!(diagnosis.remedy, Some(Remedy::Release | Remedy::ReleaseRestored));
     let can_retry =
         !details.is_erased && status.is_some_and(|status| queue::BulkAction::Retry.allows(status, is_ordered));
     let is_announcement = row.channel == names::ANNOUNCEMENT && payload.value["announcement"].is_string();

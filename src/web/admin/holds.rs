@@ -13,6 +13,7 @@ use super::receiver::kind_for_channel;
 use super::view::{due_time_view, time_view};
 use crate::channels::holds::{self, Notice};
 use crate::channels::receivers::{owners_to_hold, release_owner};
+use crate::model::diagnosis::to_sentence;
 use crate::queue::{self, HeldChannel, Hold};
 use crate::status::receiver_noun;
 
@@ -55,6 +56,7 @@ pub(super) fn flash_message(code: &str) -> Option<&'static str> {
         "released_channel" => {
             Some("Channel released. Its deliveries are sent again, oldest first. Other holds in the channel stay.")
         }
+        "restored" => Some("The channel is still held, because this database was restored or copied."),
         "held_channel" => Some("Channel held. Deliveries that are being sent may still arrive."),
         "held_channel_already" => Some("Nothing was changed: the channel was already held."),
         "channel_not_held" => Some("Nothing was changed: the channel was not held."),
@@ -91,7 +93,10 @@ fn hold_view(context: &RequestContext, hold: &Hold, names: &ReceiverNames, now: 
 /// The notices of held channels, for the frame of every page.
 pub(super) fn held_channel_notices(context: &RequestContext) -> Vec<Value> {
     let shown = |Notice { channel, what, details }: Notice| json!({ "channel": channel, "what": what, "details": context.mask(&details) });
-    holds::notices(context.held_channels.get().map_or(&[], Vec::as_slice)).into_iter().map(shown).collect()
+    let held = context.held_channels.get().map_or(&[][..], Vec::as_slice);
+    // This notice has no button, because testers on a copy of production see it all the time.
+    let restore = holds::restore_notice(held).map(|notice| json!({ "restore": to_sentence(&notice) }));
+    restore.into_iter().chain(holds::notices(held).into_iter().map(shown)).collect()
 }
 
 /// Whether to offer "Stop all mail". `channels` are all that exist.
@@ -181,7 +186,11 @@ pub(super) async fn release(
 ) -> Result<&'static str, PageError> {
     let Some(owner) = owner else {
         let was_held = queue::release_channel(connection, channel, request.operator()).await?;
-        return Ok(if was_held { "released_channel" } else { "channel_not_held" });
+        return Ok(match (queue::is_held(connection, channel, None).await?, was_held) {
+            (true, _) => "restored",
+            (false, true) => "released_channel",
+            (false, false) => "channel_not_held",
+        });
     };
     let was_held = release_owner(connection, channel, owner, request.operator()).await?;
     Ok(match (queue::is_held(connection, channel, None).await?, was_held) {

@@ -151,7 +151,7 @@ fn reason_view(
         // The notice of a held channel has the button that releases it, and asks first.
         "act": diagnosis.remedy.filter(|remedy| match remedy {
             Remedy::Release => owner.is_some(),
-            Remedy::Resume => false,
+            Remedy::Resume | Remedy::ReleaseRestored => false,
             Remedy::Retry | Remedy::Cancel | Remedy::Send => can_act,
         }),
     })

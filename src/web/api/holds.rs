@@ -48,7 +48,7 @@ pub(super) async fn held_channels(
 ) -> Result<Vec<HeldChannel>, sqlx::Error> {
     let held = queue::held_channels(connection).await?;
     let held = held.into_iter().filter(|hold| context.caller.can_see_channel(&hold.channel));
-    let shown = |queue::HeldChannel { channel, held_since, held_by }| HeldChannel {
+    let shown = |queue::HeldChannel { channel, held_since, held_by, .. }| HeldChannel {
         channel,
         held_since,
         held_by: context.caller.visible_author(Some(held_by)),

@@ -352,7 +352,8 @@ async fn fetching_and_settling_for_an_owner_need_no_table_scan() {
     // These are few enough to be sorted. An index of their own finds them among hundreds.
     assert_eq!(waiting(&mut connection, &channel, "owner7", Which::AboutOwner, 100).await.unwrap().len(), 5);
     for plan in large.plans.take() {
-        let mut scans = nodes(&plan["Plan"]).into_iter().filter(|node| !node["Index Name"].is_null());
+        let mut scans =
+            nodes(&plan["Plan"]).into_iter().filter(|node| node["Index Name"].to_string().contains("deliveries"));
         assert!(scans.all(|node| node["Actual Rows"].as_f64() == Some(5.0)), "{plan:#}");
     }
     let said: Vec<_> = first.iter().map(|one| (one.id, None)).collect();

@@ -7,7 +7,7 @@ use std::time::Duration;
 use postrider::channels::Announcement;
 use postrider::identity::{AnnouncementDraft, ReferenceDirectory, draft_announcement, send_announcement};
 use postrider::local::postgres::Binaries;
-use postrider::queue::check_function_privileges;
+use postrider::queue::{Operator, check_function_privileges, release_restored};
 use postrider::{Channels, Recorder};
 use sqlx::Connection;
 use tokio::process::Command;
@@ -27,12 +27,13 @@ fn text(path: &Path) -> &str {
 }
 
 #[tokio::test]
-async fn a_database_that_was_dumped_and_restored_is_worked_with_at_once() {
+async fn a_database_that_was_dumped_restored_and_released_is_worked_with_at_once() {
     let (original, copy) = (support::database().await, support::empty_database().await);
     greetings(&mut original.connect().await).await;
     work(original.options()).await;
     copy_between(&original, &copy, &[]).await;
     postrider::migrate(&mut copy.connect().await).await.unwrap();
+    assert!(release_restored(&mut copy.connect().await, &Operator::new("kim").unwrap()).await.unwrap());
     work(copy.options()).await;
 }
 

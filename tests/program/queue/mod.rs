@@ -2,3 +2,4 @@
 
 mod connection;
 mod replicas;
+mod restore;

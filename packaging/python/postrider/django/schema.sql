@@ -1519,6 +1519,24 @@ comment on column postrider.webhook_endpoints.redirected_urls is
     'Those of former_urls that a change has redirected. An attempt sends its customer''s deliveries to the current URL.';
 $text$),
 
+(0, 'postrider.queue_migrations', true, -62, $text$restores$text$,
+'6db022890c47209df6a84f23d647f3c85abc4d5769487b815e581678611a8951e6f0da22522fb87a2c7c6e443081e10f',
+'{postrider.channels,postrider.deliveries}'::text[],
+$text$alter table postrider.channels
+    add column served_in   bigint[],
+    add column marked_by   xid8,
+    add column restored_at timestamptz;
+comment on column postrider.channels.served_in is
+    'The OIDs of the database and of its table of deliveries, as a sender saw them. A restore has other OIDs.';
+comment on column postrider.channels.marked_by is
+    'The transaction that last wrote served_in. A server that has not reached it yet got the row from a dump.';
+comment on column postrider.channels.restored_at is
+    'When a restore was noticed, until an operator releases it. A hold that began at this time is that of the restore.';
+alter table postrider.deliveries add column recorded_in oid default 'postrider.deliveries'::regclass;
+comment on column postrider.deliveries.recorded_in is
+    'The OID of this table at recording. If the table has another OID now, the delivery came with a dump.';
+$text$),
+
 (1, 'postrider.identity_migrations', true, 1, $text$reference domain$text$,
 '5796cbcf235ba9594990953f850dfad4f72c58df25abf8cbf9eb7e83d09b8381b6ad8c3a2422d5d3ed27ab5ffa4c662d',
 '{postrider_identity.accounts,postrider_identity.oidc_clients,postrider_identity.sessions,postrider_identity.sessions,postrider_identity.oidc_clients,postrider_identity.oidc_authorization_codes,postrider_identity.oidc_authorization_codes,postrider_identity.sessions}'::text[],
@@ -2291,7 +2309,7 @@ $text$)
     end loop;
 
     if newer is not null then
-        if missing <> '[]' or (select c.oldest_migration from postrider.compatibility c) > 61 then
+        if missing <> '[]' or (select c.oldest_migration from postrider.compatibility c) > 62 then
             raise exception 'postrider: a newer release has migrated the database (%): use that release', newer;
         end if;
     end if;

@@ -2,12 +2,13 @@
 
 use clap::Args;
 use clap::builder::BoolishValueParser;
-use postrider::internal::database::migrate;
+use postrider::internal::database::{hold_if_restored, migrate};
 use postrider::queue::migration_sql;
 
 use crate::arguments::GlobalArguments;
 use crate::database::CommandDatabase;
 use crate::failure::Failure;
+use crate::stderr::print_stderr;
 
 #[derive(Debug, Args)]
 pub(crate) struct MigrateCommand {
@@ -28,6 +29,14 @@ pub(crate) async fn run(global: &GlobalArguments, command: &MigrateCommand) -> R
     }
     let database = CommandDatabase::open(global).await?;
     let migrated = migrate(&database, command.without_identity).await;
+    if migrated.is_ok() {
+        match hold_if_restored(&database).await {
+            Ok(notice) => notice.into_iter().for_each(print_stderr),
+            // Each sender checks again before its first claim, so this is no reason to stop a deployment.
+            Err(failure) => tracing::warn!("{}", failure.told().0),
+        }
+    }
+
     let name = database.describe();
     database.close().await?;
     let versions = migrated?;

@@ -8,12 +8,13 @@ use sqlx::PgConnection;
 
 use super::restraints::read_restraints;
 use crate::model::diagnosis::{
-    CANNOT_SEND_MESSAGE, DelayCause, DeliveryGroup, Finding, LOGIN_CRITICAL_CHANNELS, RecentSuccesses, UnservedCause,
-    UnservedChannel,
+    CANNOT_SEND_MESSAGE, DelayCause, DeliveryGroup, Finding, LOGIN_CRITICAL_CHANNELS, OwnerRestrictions,
+    RecentSuccesses, UnservedCause, UnservedChannel,
 };
 use crate::queue::inspect::channels::channels_with_rows;
 use crate::queue::replicas::report::{ChannelActorHealth, ReplicaReport, replica_reports};
 use crate::queue::replicas::{Replicas, replicas};
+use crate::queue::restore::{Restore, read_restore};
 
 /// The most successes of a channel that are read.
 const MAX_SAMPLED_SUCCESSES: i64 = 1_000;
@@ -26,6 +27,7 @@ pub(crate) struct DiagnosisContext {
     /// Failures before this time are old. It is a whole minute, so that links do not change with each update of a page.
     pub(crate) recent_since: DateTime<Utc>,
     is_standby: bool,
+    pub(crate) restore: Option<Restore>,
     /// The channels that have deliveries or a sender.
     pub(super) channels: Vec<String>,
     pub(super) replicas: Replicas,
@@ -42,6 +44,7 @@ impl DiagnosisContext {
         )
         .fetch_one(&mut *connection)
         .await?;
+        let restore = read_restore(connection).await?;
         let replicas = replicas(connection).await?;
         let reports = replica_reports(connection).await?;
         let mut channels = channels_with_rows(connection).await?;
@@ -53,7 +56,7 @@ impl DiagnosisContext {
         );
         channels.sort_unstable();
         channels.dedup();
-        Ok(Self { now, recent_since, is_standby, channels, replicas, reports, successes: HashMap::new() })
+        Ok(Self { now, recent_since, is_standby, restore, channels, replicas, reports, successes: HashMap::new() })
     }
 
     /// Reads the latest successes of each channel. `$2` limits them, `$3` is `now`, and `$4` is `recent_since`.
@@ -120,6 +123,11 @@ impl DiagnosisContext {
         self.replicas.iter().next().is_some()
     }
 
+    /// When the database was held because of its restore. That is now if no process has held it yet.
+    pub(super) fn restored_at(&self) -> DateTime<Utc> {
+        self.restore.and_then(|restore| restore.held_since).unwrap_or(self.now)
+    }
+
     /// Gives each of `facts` its reason.
     pub(super) async fn diagnose_groups(
         &self,
@@ -136,7 +144,10 @@ impl DiagnosisContext {
         };
         let stoppages: HashMap<_, _> = self.channels.iter().filter_map(stoppage).collect();
         let finding = |facts: DeliveryGroup| {
-            let restraint = restraints.get(&(facts.channel.clone(), facts.owner.clone())).cloned().unwrap_or_default();
+            let restraint = match facts.is_set_aside {
+                true => OwnerRestrictions::restored(self.restored_at()),
+                false => restraints.get(&(facts.channel.clone(), facts.owner.clone())).cloned().unwrap_or_default(),
+            };
             let stoppage = stoppages.get(&facts.channel).cloned();
             Finding::new(facts, restraint, stoppage)
         };

@@ -13,6 +13,7 @@ use crate::model::diagnosis::{BUILT_IN_CHANNELS, DeliveryGroup, counts_replaced}
 use crate::model::error_kinds::KindTrait;
 use crate::model::policy::{MAIL_CHANNELS, SIMPLE_CHANNEL_OWNER};
 use crate::queue::inspect::bounded_count::MAX_COUNT;
+use crate::queue::restore::mail::is_set_aside;
 use crate::queue::sql::{
     attempt_field, attempt_position, count_unfinished, last_attempt, last_attempt_cause, was_cancelled_by_postrider,
 };
@@ -189,6 +190,7 @@ fn build_sql(sample: SampleKind) -> String {
         columns = COLUMNS_SQL,
         provider = SIMPLE_CHANNEL_OWNER,
         late_since = LATE_CUTOFF_SQL,
+        is_set_aside = is_set_aside!(),
         unfinished = count_unfinished!(),
         was_cancelled_by_postrider = was_cancelled_by_postrider!(),
         first_attempt_ended_at_millis = attempt_field!("d.history[1]", ended_at_millis),

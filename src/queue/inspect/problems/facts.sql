@@ -19,7 +19,7 @@
 --
 -- facts.rs fills the braces. The sample is a query from sample.rs. No other piece contains a parameter.
 with alike as (
-    -- Deliveries are alike if they agree in these 19 columns.
+    -- Deliveries are alike if they agree in these 20 columns.
     select case when d.id = any ($10) then d.id end as id,
            d.channel,
            d.owner,
@@ -56,6 +56,7 @@ with alike as (
            d.status = 'failed' and d.status_since < $8 as is_old,
            d.erased_at is not null as is_erased,
            (d.status = 'failed' and d.expires_at <= pg_catalog.statement_timestamp()) is true as is_past_own_max_age,
+           d.status = 'pending' and {is_set_aside} as is_set_aside,
 
            -- The counts and times of each group.
            pg_catalog.count(*) as deliveries,
@@ -88,11 +89,11 @@ with alike as (
                        when d.last_error is null then d.due_at
                        else coalesce(pg_catalog.to_timestamp({first_attempt_ended_at_millis}::double precision / 1000),
                                      d.status_since) end as since) f
-     group by 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19)
+     group by 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20)
 
 select a.id, a.channel, a.owner, a.account, a.status, a.earlier_fault, a.fault_details, a.previous_faults,
        a.is_head, a.has_fault, a.is_claimed, a.is_deferred, a.is_due, a.is_late, a.is_test, a.is_old, a.is_erased, a.is_past_own_max_age,
-       a.deliveries, a.ordered, a.since, a.latest, a.due_at, a.ready_at, a.lately, a.after_success, a.first_after_success,
+       a.is_set_aside, a.deliveries, a.ordered, a.since, a.latest, a.due_at, a.ready_at, a.lately, a.after_success, a.first_after_success,
        a.event, a.subject, a.recorded, a.blocked,
        head.has_failed as head_has_failed,
        coalesce(head.error, a.last_error, '') as error,

@@ -3,11 +3,13 @@
 use chrono::{DateTime, Utc};
 use sqlx::PgConnection;
 
+use super::context::DiagnosisContext;
 use super::problem::Problem;
 use super::restraints::read_restraints;
-use crate::model::diagnosis::DeliverySituation;
+use crate::model::diagnosis::{DeliverySituation, URGENT_MAIL_CHANNEL};
 use crate::model::hold::HoldKind;
 use crate::queue::inspect::bounded_count::MAX_COUNT;
+use crate::queue::restore::mail::is_set_aside;
 
 const MAX_HOLDS: i64 = 500;
 
@@ -33,7 +35,7 @@ pub(super) async fn read_hold_problems(connection: &mut PgConnection) -> Result<
                     select from postrider.deliveries d where d.channel = c.name and d.status = 'pending' limit $2) w) as deliveries,
                 c.held_since as since, null::timestamptz as next_attempt
            from postrider.channels c
-          where c.held_since is not null
+          where c.held_since is not null and c.held_since is distinct from c.restored_at
           union all
          (select h.channel, h.kind, h.owner, h.held_by,
                 (select pg_catalog.count(*) from (
@@ -62,4 +64,35 @@ pub(super) async fn read_hold_problems(connection: &mut PgConnection) -> Result<
         Problem { next_attempt, ..Problem::new(&channel, owner, &situation, deliveries, since) }
     };
     Ok(holds.into_iter().map(to_problem).collect())
+}
+
+/// Lists a problem for each channel of a restored database, unless an operator's hold of the channel counts its
+/// deliveries.
+///
+/// `$1` is the channel in which only the mail that is set aside waits, and `$2` limits the counts. Until a process has
+/// held the database, no mail is set aside and `$1` is null.
+pub(super) async fn read_restore_problems(
+    connection: &mut PgConnection,
+    context: &DiagnosisContext,
+) -> Result<Vec<Problem>, sqlx::Error> {
+    let Some(restore) = context.restore else { return Ok(Vec::new()) };
+    let counts = sqlx::query_as(concat! {
+        "select c.name,
+                case when c.name = $1
+                     then (select pg_catalog.count(*) from (
+                              select from postrider.deliveries d
+                               where d.channel = c.name and d.status = 'pending' and d.claimable and ", is_set_aside!(), "
+                               limit $2) w)
+                     else (select pg_catalog.count(*) from (
+                              select from postrider.deliveries d where d.channel = c.name and d.status = 'pending' limit $2) w) end
+           from postrider.channels c
+          where c.held_since is null or c.held_since = c.restored_at"
+    });
+    let counts = counts.bind(restore.held_since.map(|_| URGENT_MAIL_CHANNEL)).bind(MAX_COUNT + 1);
+    let counts: Vec<(String, i64)> = counts.persistent(false).fetch_all(connection).await?;
+
+    let to_problem = |(channel, deliveries): (String, i64)| {
+        Problem::new(&channel, None, &DeliverySituation::Restored, deliveries, context.restored_at())
+    };
+    Ok(counts.into_iter().map(to_problem).collect())
 }

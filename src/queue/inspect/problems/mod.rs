@@ -79,6 +79,7 @@ impl QueueSnapshot {
     ) -> Result<Self, sqlx::Error> {
         let mut context = DiagnosisContext::read(connection).await?;
         let mut parts = held::read_hold_problems(connection).await?;
+        parts.extend(held::read_restore_problems(connection, &context).await?);
         parts.extend(setting_mismatches(&context));
         narrow_to_scope(&mut context, &mut parts, channel, owner);
 
@@ -175,8 +176,7 @@ impl Findings {
     /// Judges the channel that these findings belong to. `known` has the holds.
     fn judge_channel(&mut self, context: &DiagnosisContext, channel: &str, known: &[Problem]) -> ChannelVerdict {
         let actors = ChannelActorHealth::from_reports(&context.reports, channel);
-        let holds_channel =
-            |part: &Problem| part.channel == channel && part.state == ProblemState::Held && part.owner.is_none();
+        let holds_channel = |part: &Problem| part.channel == channel && part.holds_whole_channel();
         let mut outcomes = ChannelOutcomes {
             is_held: known.iter().any(holds_channel),
             has_sender: actors != ChannelActorHealth::Absent,

@@ -6,7 +6,9 @@ use std::collections::{BTreeSet, HashSet};
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 
-use crate::model::diagnosis::{DelayCause, DeliverySituation, Diagnosis, Finding, Remedy, Severity};
+use crate::model::diagnosis::{
+    DelayCause, DeliverySituation, Diagnosis, Finding, Remedy, Severity, URGENT_MAIL_CHANNEL,
+};
 use crate::model::hold::HoldKind;
 use crate::queue::inspect::bounded_count::{Counted, MAX_COUNT};
 
@@ -131,7 +133,9 @@ impl Problem {
             DeliverySituation::Failed(fault) => (ProblemState::Failed, Some(fault)),
             DeliverySituation::Retrying(fault) if fault.is_receiver_paused() => (ProblemState::Paused, Some(fault)),
             DeliverySituation::Retrying(fault) => (ProblemState::Retrying, Some(fault)),
-            DeliverySituation::Held { kind: HoldKind::Operator, .. } => (ProblemState::Held, None),
+            DeliverySituation::Held { kind: HoldKind::Operator, .. } | DeliverySituation::Restored => {
+                (ProblemState::Held, None)
+            }
             DeliverySituation::Held { kind: HoldKind::Customer, .. } => (ProblemState::HeldByCustomer, None),
             DeliverySituation::Held { kind: HoldKind::Automatic, .. } => (ProblemState::HeldAutomatically, None),
             DeliverySituation::Late(DelayCause::Unserved(_)) => (ProblemState::Unserved, None),
@@ -197,6 +201,15 @@ impl Problem {
 
     pub(crate) fn is_hold(&self) -> bool {
         matches!(self.state, ProblemState::Held | ProblemState::HeldByCustomer | ProblemState::HeldAutomatically)
+    }
+
+    /// Whether this is the urgent mail that came with a dump. Its channel still sends new mail.
+    pub(crate) fn is_restored_mail(&self) -> bool {
+        self.diagnosis.remedy == Some(Remedy::ReleaseRestored) && self.channel == URGENT_MAIL_CHANNEL
+    }
+
+    pub(super) fn holds_whole_channel(&self) -> bool {
+        self.state == ProblemState::Held && self.owner.is_none() && !self.is_restored_mail()
     }
 
     /// An old failure still matters while deliveries wait behind it, or while nothing has been delivered since.

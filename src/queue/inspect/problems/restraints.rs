@@ -32,6 +32,7 @@ pub(super) async fn read_restraints(
                      limit 1) n)
          select o.channel, o.owner, coalesce(c.held_since, h.held_since) as held_since, coalesce(c.held_by, h.held_by) as held_by,
                 case when c.held_since is null then h.kind end as hold_kind, h.is_probed is true as is_probed, l.turn_at,
+                (c.held_since = c.restored_at) is true as is_restored,
                 ", was_asked_to_wait!(), " is true as was_asked_to_wait, (postrider.lane_state(l) = 'paused') is true as is_paused,
                 r.owner is not null as has_rate, coalesce(last.error, '') as error, last.cause, c.errors ->> last.error as meaning
            from rows from (pg_catalog.unnest($1), pg_catalog.unnest($2)) as o (channel, owner)

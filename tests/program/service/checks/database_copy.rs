@@ -1,4 +1,4 @@
-//! `serve` on a copy of production.
+//! `serve` on a snapshot of production.
 
 use support::outbound::dns::{Dns, Found};
 use support::program::{Serve, run, secret};
@@ -22,7 +22,7 @@ async fn another_webhook_key_gets_a_warning_and_a_rotation_gets_none() {
     ] {
         let serve = Serve::start(&scratch, &[&["--database-url", &url, "--name-server", &names], flags].concat()).await;
         let log = serve.terminate().await;
-        assert_eq!(log.contains("if this database is a copy") && log.contains("--webhook-key is "), warns, "{log}");
+        assert_eq!(log.contains("if this database is a snapshot") && log.contains("--webhook-key is "), warns, "{log}");
     }
 }
 

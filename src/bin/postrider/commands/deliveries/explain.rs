@@ -67,7 +67,7 @@ async fn suggest_command(
     match remedy {
         Remedy::Retry => return Ok(Some(format!("postrider deliveries retry {id}"))),
         Remedy::Cancel => return Ok(Some(format!("postrider deliveries cancel {id}"))),
-        Remedy::Send | Remedy::Release | Remedy::Resume => {}
+        Remedy::Send | Remedy::Release | Remedy::ReleaseRestored | Remedy::Resume => {}
     }
 
     let Some(row) = queue::get(connection, id).await.map_err(query_failure("reading the delivery"))? else {

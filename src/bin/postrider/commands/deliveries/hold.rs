@@ -37,6 +37,21 @@ pub(crate) struct HoldTargetArguments {
     all_mail: bool,
 }
 
+/// The target of a hold, or all that a restore has held.
+#[derive(Debug, Args)]
+#[command(
+    mut_arg("channel", |channel| channel.required_unless_present("restored")),
+    mut_arg("owner", |owner| owner.required_unless_present("restored"))
+)]
+pub(crate) struct ReleaseArguments {
+    #[command(flatten)]
+    target: HoldTargetArguments,
+    /// Everything that is held because this database was restored from a dump. Pass it after a recovery or a move, and
+    /// never on a copy for tests. Other holds stay. It also succeeds if there was no restore.
+    #[arg(long, conflicts_with_all = ["channel", "owner", "all", "all_mail"])]
+    restored: bool,
+}
+
 fn parse_owner(text: &str) -> Result<String, String> {
     match text.len() {
         0 => Err("name an owner, as `postrider deliveries list` shows it".to_owned()),
@@ -201,10 +216,10 @@ async fn hold_all_mail(connection: &mut PgConnection, by: &Operator) -> Result<S
 
 async fn release_all_mail(connection: &mut PgConnection, by: &Operator) -> Result<String, Failure> {
     let released = holds::release_all_mail(connection, by).await.map_err(query_failure("releasing all mail"))?;
+    print_restore_notice(connection).await?;
     if released.is_empty() {
-        return Err(
-            Failure::new(Exit::NotFound, "no channel of mail is held").advise("see `postrider deliveries held`")
-        );
+        return Err(Failure::new(Exit::NotFound, "no channel of mail is held by an operator")
+            .advise("see `postrider deliveries held`"));
     }
     let channels: Vec<&str> = released.iter().map(ChannelName::as_str).collect();
     print_stderr(format!(
@@ -240,24 +255,42 @@ async fn hold_channel(connection: &mut PgConnection, channel: &ChannelName, by: 
     Ok(String::new())
 }
 
+async fn release_restored(connection: &mut PgConnection, by: &Operator) -> Result<String, Failure> {
+    let released = queue::release_restored(connection, by).await.map_err(query_failure("releasing the database"));
+    if released.map_err(|failure| failure.advise("repeat the command; it goes on where it stopped"))? {
+        print_stderr(format!("released the restored database, by {}; other holds stay", by.name()));
+    } else {
+        print_stderr("nothing was changed: no restore holds this database");
+    }
+
+    report_held_channels(connection, None).await?;
+    Ok(String::new())
+}
+
 pub(super) async fn release(
     connection: &mut PgConnection,
-    target: &HoldTargetArguments,
+    ReleaseArguments { target, restored }: &ReleaseArguments,
     by: &Operator,
 ) -> Result<String, Failure> {
+    if *restored {
+        return release_restored(connection, by).await;
+    }
     let HoldTargetArguments { channel: Some(channel), owner, .. } = target else {
         return release_all_mail(connection, by).await;
     };
 
     let Some(owner) = owner else {
-        if queue::release_channel(connection, channel, by).await.map_err(query_failure("releasing the channel"))? {
+        let is_released =
+            queue::release_channel(connection, channel, by).await.map_err(query_failure("releasing the channel"))?;
+        print_restore_notice(connection).await?;
+        if is_released {
             print_stderr(format!("released channel {channel}, by {}", by.name()));
             if holds::is_mail(channel.as_str()) {
                 print_hold_notices(connection, |notice| notice.channel.as_deref().is_some_and(holds::is_mail)).await?;
             }
             return Ok(String::new());
         }
-        return Err(Failure::new(Exit::NotFound, format!("channel {channel} is not held"))
+        return Err(Failure::new(Exit::NotFound, format!("channel {channel} is not held by an operator"))
             .advise("see `postrider deliveries summary`"));
     };
 
@@ -373,7 +406,14 @@ pub(super) async fn list_held(
 pub(crate) async fn report_held_channels(connection: &mut PgConnection, only: Option<&str>) -> Result<(), Failure> {
     let covers =
         |notice: &Notice, only: &str| notice.channel.as_deref().map_or(holds::is_mail(only), |held| held == only);
+    print_restore_notice(connection).await?;
     print_hold_notices(connection, |notice| only.is_none_or(|only| covers(notice, only))).await
+}
+
+async fn print_restore_notice(connection: &mut PgConnection) -> Result<(), Failure> {
+    let held = queue::held_channels(connection).await.map_err(query_failure("listing held channels"))?;
+    holds::restore_notice(&held).into_iter().for_each(print_stderr);
+    Ok(())
 }
 
 pub(super) async fn print_hold_notices(

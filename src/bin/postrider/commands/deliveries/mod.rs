@@ -23,7 +23,7 @@ use sqlx::PgConnection;
 
 use self::bulk::{BulkArguments, RetryKindArguments};
 use self::filters::FilterArguments;
-use self::hold::HoldTargetArguments;
+use self::hold::{HoldTargetArguments, ReleaseArguments};
 use self::relocate::MoveArguments;
 use crate::arguments::GlobalArguments;
 use crate::connection::{
@@ -137,10 +137,10 @@ pub(crate) enum DeliveriesCommand {
         #[command(flatten)]
         by: OperatorArgument,
     },
-    /// Start sending to a held owner or in a held channel again, oldest deliveries first.
+    /// Start sending to a held owner, in a held channel or from a restored database again, oldest deliveries first.
     Release {
         #[command(flatten)]
-        whose: HoldTargetArguments,
+        whose: ReleaseArguments,
         #[command(flatten)]
         by: OperatorArgument,
     },

@@ -1,6 +1,6 @@
 //! Writes the command that ends a wait or a failure, once its cause is gone.
 
-use postrider::internal::diagnosis::Remedy;
+use postrider::internal::diagnosis::{RELEASE_RESTORED_COMMAND, Remedy};
 
 use crate::shell::shell_quote;
 
@@ -20,6 +20,7 @@ pub(super) fn format_command(
         (Remedy::Resume, None) => "postrider streams list".to_owned(),
         (Remedy::Release, Some(_)) => format!("postrider deliveries release --channel {channel}{owner_flag}"),
         (Remedy::Release, None) => format!("postrider deliveries release --channel {channel} --all"),
+        (Remedy::ReleaseRestored, _) => RELEASE_RESTORED_COMMAND.to_owned(),
         (Remedy::Retry, _) => format!("postrider deliveries retry --channel {channel}{owner_flag}{error}"),
         (Remedy::Cancel, _) => {
             format!("postrider deliveries cancel --status failed --channel {channel}{owner_flag}{error}")

@@ -78,7 +78,7 @@ impl DeliveryView {
     pub(super) fn format_timing(&self, now: DateTime<Utc>) -> String {
         let DeliveryRow { status, due_at, leased_until, in_lane, status_since, .. } = &self.row;
         // A hold or a lane decides when the delivery goes out, whatever its due time says.
-        let is_kept = *in_lane || self.reason.remedy == Some(Remedy::Release);
+        let is_kept = *in_lane || matches!(self.reason.remedy, Some(Remedy::Release | Remedy::ReleaseRestored));
         match due_at.filter(|_| status == "pending" && leased_until.is_none() && !is_kept) {
             Some(due) => format!("due {}", messages::ago(due, now)),
             None => format!("for {}", messages::ago(now.min(*status_since), now).trim_end_matches(" ago")),
