@@ -118,6 +118,13 @@ impl ChannelPolicy {
         self
     }
 
+    /// Makes this process claim nothing in the channel, because it lacks the key that `what` names.
+    #[cfg(feature = "embed")]
+    pub(crate) fn with_wrong_key(mut self, what: &str) -> Self {
+        self.service.has_wrong_key = true;
+        self.with_missing_setting(what, false)
+    }
+
     /// Tells other processes whose tables this one reads when it sends. `None` if it reads no directory.
     pub(crate) fn with_directory_tables(mut self, tables: Option<DirectoryTables>) -> Self {
         self.service.reads_host_tables = tables == Some(DirectoryTables::Host);

@@ -14,6 +14,9 @@ pub(crate) struct ChannelServingState {
     pub(crate) lacks: Option<String>,
     /// It claims deliveries although it lacks something, and fails them.
     pub(crate) drops: bool,
+    /// Receivers could not verify what it signs, so it claims nothing, whatever other processes do.
+    #[serde(skip)]
+    pub(crate) has_wrong_key: bool,
     /// The process's directory reads the host's own tables.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) reads_host_tables: bool,

@@ -5,6 +5,7 @@ use sqlx::types::Json;
 
 use super::WebhookKey;
 use super::credentials::{Credentials, credential_columns, secrets_label};
+use super::known_keys::KnownKeys;
 
 /// The most endpoints that are read. The oldest are the most likely to need an old key.
 const MAX_SAMPLED_ENDPOINTS: i64 = 500;
@@ -16,8 +17,9 @@ pub(crate) struct WebhookKeyCheck {
     pub(crate) derived: usize,
     /// Whether one of the keys of the last start is missing.
     pub(crate) lacks_previous_key: bool,
-    /// Whether one of the keys of the last start is present.
-    pub(crate) has_previous_key: bool,
+    /// Whether keys are known, and all of them are missing.
+    pub(crate) is_unknown: bool,
+    known: KnownKeys,
 }
 
 impl WebhookKeyCheck {
@@ -26,6 +28,8 @@ impl WebhookKeyCheck {
         let last =
             sqlx::query_scalar("select coalesce(c.last_settings -> $1::text, '[]') from postrider.compatibility c");
         let Json(last): Json<Vec<String>> = last.bind(&given.flag).fetch_one(&mut *connection).await?;
+        let known = KnownKeys::read(connection, key).await?;
+
         let oldest = concat!(
             "select ",
             credential_columns!(),
@@ -41,7 +45,18 @@ impl WebhookKeyCheck {
             undecryptable: endpoints.iter().filter(|endpoint| !opens(endpoint)).count(),
             derived: endpoints.iter().filter(|endpoint| is_derived(endpoint)).count(),
             lacks_previous_key: last.iter().any(|name| !given.values.contains(name)),
-            has_previous_key: last.iter().any(|name| given.values.contains(name)),
+            is_unknown: known.excludes(key),
+            known,
         })
+    }
+
+    /// Whether the endpoints depend on another key.
+    pub(crate) fn is_wrong(&self) -> bool {
+        self.is_unknown && self.derived + self.undecryptable > 0
+    }
+
+    /// Remembers `key` after a start, unless it is wrong.
+    pub(crate) async fn note_start(self, connection: &mut PgConnection, key: &WebhookKey) -> Result<(), sqlx::Error> {
+        if self.is_wrong() { Ok(()) } else { self.known.note_start(connection, key).await }
     }
 }

@@ -15,6 +15,7 @@ mod headers;
 mod key;
 #[cfg(feature = "embed")]
 pub(crate) mod key_check;
+pub(crate) mod known_keys;
 mod receivers;
 mod replay;
 mod sealing;

@@ -8,6 +8,7 @@ use sqlx::{Connection, PgConnection};
 
 use super::credentials::{Credentials, credential_columns, headers_label, secrets_label};
 use super::headers::Headers;
+use super::known_keys::{confirm_key, require_known_key};
 use super::{EndpointId, EndpointSecret, EndpointSettings, Endpoints, WebhookKey};
 use crate::queue::{Operator, log_action, replicas};
 use crate::receivers::{ReceiverError, ReceiverKind};
@@ -20,21 +21,26 @@ const MAX_HEADER_ORIGINS: usize = 10;
 
 /// The secret that an endpoint's receiver verifies messages with. `None` if there is no such endpoint.
 ///
-/// **Take `key` from [`Postrider::webhook_key`](crate::Postrider::webhook_key),** which has an example. The secret is
-/// derived from the key, so any other key than the sender's gives a wrong secret and no error.
+/// Take `key` from [`Postrider::webhook_key`](crate::Postrider::webhook_key), which has an example. The secret is
+/// derived from the key. Another key is refused, but only once a `Postrider` has started with the right one.
 ///
 /// This reads any endpoint's secret. For a customer's request, use [`Customer::secret`](crate::Customer::secret).
 ///
 /// # Errors
-/// The secret is stored and `key` does not open it, or the database failed.
+/// The secret comes from another key, or the database failed.
 pub async fn endpoint_secret(
     connection: &mut PgConnection,
     key: &WebhookKey,
     id: EndpointId,
 ) -> Result<Option<EndpointSecret>, ReceiverError> {
     let read = concat!("select ", credential_columns!(), " from postrider.webhook_endpoints e where e.id = $1");
-    let found: Option<Credentials> = sqlx::query_as(read).bind(id).fetch_optional(connection).await?;
-    Ok(found.map(|credentials| credentials.current_secret(key)).transpose()?)
+    let found: Option<Credentials> = sqlx::query_as(read).bind(id).fetch_optional(&mut *connection).await?;
+    let Some(credentials) = found else { return Ok(None) };
+
+    if !credentials.sealed.contains_key(&secrets_label(credentials.generation)) {
+        require_known_key(connection, key).await?;
+    }
+    Ok(Some(credentials.current_secret(key)?))
 }
 
 /// Gives an endpoint a new secret, records the action and returns the secret. `None` if there is no such endpoint.
@@ -45,7 +51,7 @@ pub async fn endpoint_secret(
 /// customer's request, use [`Customer::rotate`](crate::Customer::rotate).
 ///
 /// # Errors
-/// The secret was rotated ten times within a day, or the database failed.
+/// The secret was rotated ten times within a day, the endpoints depend on another key, or the database failed.
 pub async fn rotate_endpoint_secret(
     connection: &mut PgConnection,
     key: &WebhookKey,
@@ -54,6 +60,7 @@ pub async fn rotate_endpoint_secret(
 ) -> Result<Option<EndpointSecret>, ReceiverError> {
     let mut transaction = connection.begin().await?;
     let Some(mut credentials) = lock_credentials(&mut transaction, id).await? else { return Ok(None) };
+    require_known_key(&mut transaction, key).await?;
     rotate(&mut transaction, &mut credentials).await?;
     let action = json!({ "receiver": Endpoints::NOUN, "owner": id, "changes": { "secret": {} }, "by": by.name() });
     log_action(&mut transaction, "receiver_changed", &action).await?;
@@ -64,11 +71,19 @@ pub async fn rotate_endpoint_secret(
 /// Seals the secrets and headers of all endpoints under the first key, so that the other keys can be removed. Returns
 /// the number of endpoints. Messages keep every signature that they had, so no receiver has to act.
 ///
+/// Replicas may then send with the first key alone. So a call with only a new key confirms that it replaces a lost one,
+/// and receivers need its secrets.
+///
 /// # Errors
 /// A running replica lacks the first key, no key opens a value, or the database failed. Each endpoint is changed in a
 /// transaction of its own, and the call can be repeated.
 pub async fn reseal(connection: &mut PgConnection, key: &WebhookKey, by: &Operator) -> Result<usize, ReceiverError> {
     check_sealing_key(connection, Some(key)).await?;
+    // The secrets of a wrong old key would be stored for good.
+    if key.shared_setting().values.len() > 1 {
+        require_known_key(connection, key).await?;
+    }
+
     let all = sqlx::query_scalar("select e.id from postrider.webhook_endpoints e order by e.id");
     let ids: Vec<EndpointId> = all.fetch_all(&mut *connection).await?;
     for id in &ids {
@@ -77,6 +92,8 @@ pub async fn reseal(connection: &mut PgConnection, key: &WebhookKey, by: &Operat
             error => error,
         })?;
     }
+
+    confirm_key(connection, key).await?;
     log_action(connection, "endpoints_resealed", &json!({ "count": ids.len(), "by": by.name() })).await?;
     Ok(ids.len())
 }

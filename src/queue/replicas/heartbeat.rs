@@ -66,7 +66,7 @@ impl Membership {
     }
 
     pub(in crate::queue) fn can_claim_in(&self, channel: &ChannelName) -> bool {
-        self.services.get(channel.as_str()).is_none_or(|service| !service.is_off)
+        self.services.get(channel.as_str()).is_none_or(|service| !service.is_off && !service.has_wrong_key)
             && self.restores.allows_claims()
             && !self.left_to_others.locked().contains(channel.as_str())
             && self.yields_until.locked().get(channel.as_str()).is_none_or(|end| *end <= Instant::now())

@@ -76,36 +76,37 @@ fn check_secrets_resolve(used: &[UsedSecret], secrets: &dyn Secrets) -> CheckRes
     )
 }
 
-/// Compares `key` with the endpoints and with the keys of the last start. Returns no result if the key fits.
+/// Compares `key` with the endpoints and with the keys of earlier starts. Returns no result if the key fits.
 pub async fn check_webhook_key(
     connection: &mut PgConnection,
     key: &WebhookKey,
 ) -> Result<Vec<CheckResult>, sqlx::Error> {
+    Ok(Vec::from_iter(judge_webhook_key(&WebhookKeyCheck::read(connection, key).await?)))
+}
+
+/// `None` if the key fits.
+pub(super) fn judge_webhook_key(check: &WebhookKeyCheck) -> Option<CheckResult> {
     const CHECK_NAME: &str = "webhook key";
     const FIX_HINT: &str = "add the --webhook-key that `serve` has or had; remove an old key only after \
                         `postrider webhooks reseal --webhook-key NEW --webhook-key OLD` (docs/keys.md also covers a lost key)";
 
-    // `key` may hold several keys, so the last start's keys can be partly missing and partly present. `derived` counts
-    // the endpoints whose secret is derived from a key, and so changes with it without any error.
-    let WebhookKeyCheck { undecryptable, derived, lacks_previous_key, has_previous_key } =
-        WebhookKeyCheck::read(connection, key).await?;
-    let is_key_replaced = lacks_previous_key && !has_previous_key;
+    // `derived` counts the endpoints whose secret is derived from a key, and so changes with it without any error.
+    let &WebhookKeyCheck { undecryptable, derived, lacks_previous_key, is_unknown, .. } = check;
+    let consequence = if check.is_wrong() { ", so no webhook is sent with this key" } else { "" };
 
-    let check = if undecryptable > 0 {
+    Some(if undecryptable > 0 {
         CheckResult::fail(
             CHECK_NAME,
-            format!("it does not open the secret or headers of at least {undecryptable} of the endpoints"),
+            format!("it does not open the secret or headers of at least {undecryptable} of the endpoints{consequence}"),
             FIX_HINT,
         )
-    } else if is_key_replaced && derived > 0 {
+    } else if check.is_wrong() {
         CheckResult::fail(
             CHECK_NAME,
-            format!(
-                "the last start had another key, so at least {derived} of the endpoints would get wrong signatures"
-            ),
+            format!("at least {derived} of the endpoints have secrets from another key{consequence}"),
             FIX_HINT,
         )
-    } else if is_key_replaced {
+    } else if is_unknown {
         CheckResult::warn(CHECK_NAME, "the last start had another key", FIX_HINT)
     } else if lacks_previous_key && derived > 0 {
         // Nothing records from which key a receiver got its secret.
@@ -115,9 +116,8 @@ pub async fn check_webhook_key(
             FIX_HINT,
         )
     } else {
-        return Ok(Vec::new());
-    };
-    Ok(vec![check])
+        return None;
+    })
 }
 
 /// Names the clients, and the streams if `with_streams`, whose algorithm none of the keys has.

@@ -1,6 +1,7 @@
 //! Webhooks, recorded in SQL as a service in any language records them.
 
 mod endpoints;
+mod known_keys;
 mod overload;
 mod redirect;
 mod targets;

@@ -39,7 +39,7 @@ async fn a_start_with_a_replaced_webhook_key_warns_of_the_customers_signatures()
         let serve =
             Serve::start(&scratch, &["--database-url", &url, "--name-server", &names, "--webhook-key", &key]).await;
         let log = serve.terminate().await;
-        assert_eq!(log.contains("1 of the endpoints would get wrong signatures"), warns, "{log}");
+        assert_eq!(log.contains("1 of the endpoints have secrets from another key"), warns, "{log}");
         assert!(!log.contains("ignore"), "{log}");
     }
 }

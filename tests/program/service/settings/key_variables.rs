@@ -109,11 +109,12 @@ async fn doctor_passes_a_new_webhook_key_alone_only_after_the_reseal() {
     site.serve().await.terminate().await;
     assert!(complaints(&new).await.starts_with("warn the last start had another key"));
     site.add("acme", &[]).await;
-    assert!(complaints(&new).await.starts_with("fail the last start had another key"));
+    assert!(complaints(&new).await.starts_with("fail at least 1 of the endpoints have secrets from another key"));
     assert_eq!(complaints(&site.key).await, "");
 
     let _serve = site.serve_with("webhook=1s..1s", &["--webhook-key", &new]).await;
-    assert!(complaints(&new).await.starts_with("warn the last start had a further key"));
+    assert!(complaints(&new).await.starts_with("fail at least 1 of the endpoints have secrets from another key"));
+    assert!(complaints(&site.key).await.starts_with("warn the last start had a further key"));
     site.webhooks(&["reseal", "--webhook-key", &new, "--webhook-key", &site.key]).await.ok();
     assert_eq!(complaints(&new).await, "");
     assert!(complaints(&site.key).await.starts_with("fail it does not open"));

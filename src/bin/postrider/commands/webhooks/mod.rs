@@ -10,7 +10,7 @@ use postrider::channels::webhook::{
     EndpointDetails, EndpointId, EndpointSettings, Endpoints, WebhookKey, endpoint_secret, reseal,
     rotate_endpoint_secret,
 };
-use postrider::internal::webhook_key;
+use postrider::internal::{confirm_webhook_key, webhook_key};
 use postrider::keys::text_file::shown;
 use postrider::queue::{Operator, replicas};
 use sqlx::PgConnection;
@@ -55,7 +55,7 @@ pub(crate) struct SecretArguments {
     id: String,
     #[command(flatten)]
     keys: WebhookKeyArguments,
-    /// Print the secret even if the running replicas have another key, to prepare a change of the key.
+    /// Confirm that this key replaces a lost one, and print the secret that it gives. Replicas then send with it.
     #[arg(long)]
     new_key: bool,
 }
@@ -207,6 +207,13 @@ async fn show_or_rotate_secret(
         return Err(Failure::new(Exit::Usage, what)
             .advise("pass the file that `serve` has, or add --new-key if you are about to change the key"));
     }
+    if arguments.new_key {
+        confirm_webhook_key(connection, key).await.map_err(query_failure("confirming the new key"))?;
+        print_stderr(
+            "this key may sign from the next start or reload of `serve` on; give each receiver its new secret",
+        );
+    }
+
     let secret = match rotated_by {
         Some(by) => rotate_endpoint_secret(connection, key, id, by).await?,
         None => endpoint_secret(connection, key, id).await?,
