@@ -146,7 +146,7 @@ async fn the_guide_runs_with_curl_and_gets_the_answers_that_it_prints() {
     let acts = "select string_agg(kind, ' ' order by recorded_at) from postrider.events where payload ->> 'by' like 'token ada-%'";
     assert_eq!(
         site.sql(acts).await,
-        "receiver_added receiver_changed receiver_tested owner_released deliveries_moved deliveries_retried \
+        "receiver_added deliveries_moved receiver_changed receiver_tested owner_released deliveries_retried \
          receiver_changed delivery_sent_again"
     );
     let log = serve.terminate().await;
