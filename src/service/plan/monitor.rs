@@ -8,7 +8,7 @@ use crate::service::settings::Settings;
 
 pub(in crate::service) const NOT_PINGED_MESSAGE: &str = "the monitor is not pinged, because --send is off";
 
-/// `None` without a URL. Also `None` with `--send off`, because a restored copy would hide an outage of production.
+/// `None` without a URL. Also `None` with `--send off`, because a snapshot would hide an outage of production.
 pub(in crate::service) fn build_monitor(settings: &Settings) -> Result<Option<Monitor>, Failure> {
     let Some(url) = &settings.monitor_url else { return Ok(None) };
     let destination = Destination::parse_with(url, &settings.networks.policy()).map_err(|error| {
