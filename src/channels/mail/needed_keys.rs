@@ -7,7 +7,8 @@ use crate::model::error_kinds::MISSING_SEAL_KEY;
 use crate::model::names;
 use crate::queue::replicas;
 
-/// The most deliveries that are read of each kind in a channel: the oldest, the newest, and those that lacked a key.
+/// The most deliveries that are read of each kind in a channel: the oldest, the newest, those that lacked a key, and
+/// the delayed ones that were recorded first.
 const MAX_SAMPLED_DELIVERIES: i64 = 500;
 
 /// A key that waiting mail of one channel is sealed with.
@@ -24,7 +25,7 @@ pub struct NeededKey {
     pub is_at_hand: Option<bool>,
 }
 
-/// Lists the keys. The cost does not grow with the queue.
+/// Lists the keys. The cost grows only with the number of delayed deliveries.
 ///
 /// # Errors
 /// The database failed.
@@ -32,8 +33,10 @@ pub async fn needed_keys(connection: &mut PgConnection) -> Result<Vec<NeededKey>
     // A seal begins with one byte of version and eight of the key's id, which are twelve characters of base64. A large
     // seal is in a body, and the payload has an empty text for it.
     //
-    // $1: the built-in mail channels. $2: the error of a missing seal key. $3: the size of each sample (the oldest, the
-    // newest, and those with that error). $4: the field that marks a sealed payload in a host's own channel.
+    // $1: the built-in mail channels. $2: the error of a missing seal key. $3: the size of each sample. $4: the field
+    // that marks a sealed payload in a host's own channel.
+    //
+    // A delayed delivery has the end of its delay in `status_since`, so only its id tells when it was sealed.
     let rows: Vec<(String, String, i64)> = sqlx::query_as(
         "select pg_catalog.encode(pg_catalog.substr(s.head, 2, 8), 'hex'), c.name, pg_catalog.count(*)
            from (select pg_catalog.unnest($1::text[])
@@ -45,6 +48,13 @@ pub async fn needed_keys(connection: &mut PgConnection) -> Result<Vec<NeededKey>
                 union
                 (select d.id from postrider.deliveries d where d.channel = c.name and d.status = 'pending'
                   order by d.status_since desc, d.id desc limit $3)
+                union
+                (select later.id
+                   from (select d.id from postrider.deliveries d
+                          where d.channel = c.name and d.status = 'pending' and d.status_since > pg_catalog.statement_timestamp()
+                         -- Planner hint: with the offset, the order cannot choose the index of all ids.
+                         offset 0) later
+                  order by later.id limit $3)
                 union
                 (select d.id from postrider.deliveries d
                   where d.channel = c.name and d.status = 'pending' and d.last_error = $2 limit $3)) as w

@@ -61,3 +61,18 @@ async fn doctor_names_the_key_that_waiting_mail_needs_until_a_replica_has_it() {
     let both = format!("{own},{other}");
     assert!(doctor(&database, &[("POSTRIDER_SEAL_KEY", &both)], "seal keys").await[0].starts_with("pass"));
 }
+
+#[tokio::test]
+async fn doctor_finds_the_old_key_of_a_reminder_between_newer_ones() {
+    let [(_, old), (new_text, new)] = [0x8a, 0x9b].map(secret);
+    let database = support::database().await;
+    for (key, delay, count) in [(&old, "14 days", 1), (&new, "3 days", 501), (&new, "15 days", 501)] {
+        let reminders = "select postrider.send_mail('{bob@rcpt.example}', sealed => $1, delay => $2::interval)
+                           from generate_series(1, $3)";
+        let sealed = key.seal(None, &["bob@rcpt.example".into()], b"J{}").unwrap();
+        sqlx::query(reminders).bind(sealed).bind(delay).bind(count).execute(database.pool()).await.unwrap();
+    }
+
+    let found = doctor(&database, &[("POSTRIDER_SEAL_KEY", &new_text)], "seal keys").await.concat();
+    assert!(found.contains(&old.id()), "{found}");
+}
