@@ -78,13 +78,16 @@ pub async fn find_by_ending(connection: &mut PgConnection, ending: &str) -> Resu
         .bind(first_digits)
     } else {
         sqlx::query_scalar(
-            "select d.id
+            "select distinct d.id
                from postrider.channels c
-              cross join pg_catalog.unnest('{pending,failed,cancelled,succeeded}'::text[]) as s (status)
+              -- Delayed deliveries stand at the end of their delay, so they would crowd out the other pending ones.
+              cross join (select pg_catalog.unnest('{pending,failed,cancelled,succeeded}'::text[]), timestamptz 'infinity'
+                           union all
+                          select 'pending', pg_catalog.statement_timestamp()) as s (status, until)
               cross join lateral (
                     select d.id
                       from postrider.deliveries d
-                     where d.channel = c.name and d.status = s.status
+                     where d.channel = c.name and d.status = s.status and d.status_since <= s.until
                      order by d.status_since desc, d.id desc
                      limit $2) d
               where pg_catalog.right(d.id::text, pg_catalog.length($1)) = $1

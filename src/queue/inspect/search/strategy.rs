@@ -192,7 +192,8 @@ impl ScanStep<'_> {
                        and d.id between $9 and $10
                        and d.status_since >= coalesce($14[c.nth], '-infinity')
                     offset 0) e",
-            // A delayed delivery stands in the index at the end of its delay, which does not bound its id.
+            // A delayed delivery stands in the index at the end of its delay, which does not bound its id. So the
+            // budget cannot apply, and each step reads the index entries of all delayed deliveries.
             "select e.id
                from pg_catalog.unnest($12) with ordinality as c (name, nth)
               cross join lateral (
