@@ -204,7 +204,7 @@ channel_kinds! {
         advice: "give every replica this setting";
     MISSING_MAIL_DOMAIN = "missing_mail_domain" in [Mail]: Service [],
         "the replica may not send from the sender's domain (--mail-domain or POSTRIDER_MAIL_DOMAINS)",
-        advice: "give every replica this setting";
+        advice: "add the domain to this setting on every replica, or correct the sender in your application";
     MISSING_TEMPLATE = "missing_template" in [Mail]: Service [],
         "the replica lacks the mail's template (--mail-templates or POSTRIDER_MAIL_TEMPLATES)",
         advice: "give every replica this setting";
