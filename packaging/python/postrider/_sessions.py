@@ -10,6 +10,7 @@ a task of its own, where the host's exception is unknown, and a second error wou
 
 import sys
 from collections.abc import Coroutine
+from http import HTTPStatus
 from importlib import import_module
 from typing import Any
 
@@ -42,6 +43,21 @@ def expect_commit(connection: Any) -> None:
     if not isinstance(outer.close, _CheckedClose):
         outer.close = _CheckedClose(session, outer)
     outer.close.transaction = session.get_transaction()
+    _allow_close_if_flask_fails(outer.close)
+
+
+def _allow_close_if_flask_fails(close: "_CheckedClose") -> None:
+    """Flask has already turned the host's exception into a response when its teardown closes the session."""
+    flask = sys.modules.get("flask")
+    if flask is None or not flask.has_request_context():
+        return
+
+    def check_status(response: Any) -> Any:
+        if response.status_code >= HTTPStatus.BAD_REQUEST:
+            close.transaction = None
+        return response
+
+    flask.after_this_request(check_status)
 
 
 def allow_close(connection: Any) -> None:

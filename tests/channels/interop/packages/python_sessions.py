@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from typing import Any
 
+import flask
 import sqlalchemy
 from postrider import AsyncRecorder, Recorder
 from postrider.testing import recorded_mail, recorded_mail_async
@@ -171,3 +172,24 @@ class AsyncSession(Session):
 
 class AsyncSessionOnAsyncpg(AsyncSession):
     driver = "asyncpg"
+
+
+class FlaskTeardown(unittest.TestCase):
+    def test_only_a_request_that_succeeds_without_a_commit_raises(self) -> None:
+        engine = sqlalchemy.create_engine("postgresql+psycopg2://", connect_args=GIVEN)
+        self.addCleanup(engine.dispose)
+        app, session, address = flask.Flask(__name__), orm.scoped_session(orm.sessionmaker(engine)), new_address()
+        app.teardown_appcontext(lambda _: session.remove())
+        app.logger.disabled = True
+
+        @app.post("/<end>")
+        def reset(end: str) -> str:
+            Recorder(session, seal_key=KEY).send_mail(address, subject="Reset", text="Your link")
+            if end == "abort":
+                flask.abort(409)
+            return {"succeed": "sent"}[end]
+
+        self.assertEqual([app.test_client().post(path).status_code for path in ("/abort", "/crash")], [409, 500])
+        with self.assertRaisesRegex(RuntimeError, "without a commit"):
+            app.test_client().post("/succeed")
+        self.assertEqual(committed(address), 0)
