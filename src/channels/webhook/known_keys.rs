@@ -8,6 +8,7 @@ use sqlx::PgConnection;
 use sqlx::types::Json;
 
 use super::WebhookKey;
+use crate::queue::replicas;
 use crate::receivers::ReceiverError;
 
 /// The entry of `compatibility.last_settings`, which 0.11.0 leaves alone.
@@ -45,7 +46,7 @@ impl KnownKeys {
             // The keys before this one are retired. A later one may be confirmed for a change that is still to come.
             Some(oldest_in_use) => self.0 = self.0.split_off(oldest_in_use),
             // The two replicas disagree, and nothing shows yet which one is right.
-            None if key.is_used_by(&crate::queue::replicas(connection).await?) == Some(false) => self.0.extend(given),
+            None if key.is_used_by(&replicas(connection).await?) == Some(false) => self.0.extend(given),
             None => self.0 = given,
         }
         self.store(connection).await
@@ -75,9 +76,12 @@ pub async fn confirm_key(connection: &mut PgConnection, key: &WebhookKey) -> Res
     known.store(connection).await
 }
 
-/// Refuses to derive secrets from a key that is not known.
+/// Refuses to derive secrets from a key that is not known, unless the running replicas sign with it. `dev` does so with
+/// a key of its own.
 pub(super) async fn require_known_key(connection: &mut PgConnection, key: &WebhookKey) -> Result<(), ReceiverError> {
-    if !KnownKeys::read(connection, key).await?.excludes(key) {
+    if !KnownKeys::read(connection, key).await?.excludes(key)
+        || key.is_used_by(&replicas(connection).await?) == Some(true)
+    {
         return Ok(());
     }
     Err(ReceiverError::refused_with_hint(

@@ -368,6 +368,8 @@ async fn dev_catches_the_mail_of_a_held_copy_and_the_next_real_sender_holds_it_a
     let dev = Serve::of(&site.site.scratch, dev).await;
     let caught = "select count(*) from postrider.deliveries where channel = 'email' and status = 'succeeded'";
     eventually(TIMEOUT, "dev catches the mail", async || site.database().scalar::<i64>(caught).await == 1).await;
+    let dev_key = site.site.scratch.arg(".postrider/webhook.key");
+    site.site.webhooks(&["secret", "acme", "--webhook-key", &dev_key]).await.ok();
     dev.terminate().await;
 
     site.database().execute("update postrider.deliveries set due_at = now() where channel = 'webhook'").await;
