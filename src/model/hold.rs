@@ -5,6 +5,14 @@ use sqlx::error::BoxDynError;
 use sqlx::postgres::{PgTypeInfo, PgValueRef};
 use sqlx::{Decode, Postgres, Type};
 
+use super::names::{ANNOUNCEMENT, EMAIL};
+
+/// Whether the channel's owners are UUIDs that are derived from the names that hosts know, so that a hold of such a
+/// name would cover nothing.
+pub(crate) fn has_derived_owners(channel: &str) -> bool {
+    [ANNOUNCEMENT, EMAIL].contains(&channel)
+}
+
 /// The kind of a hold. A held owner gets no deliveries until it is released.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "http", derive(utoipa::ToSchema))]

@@ -13,8 +13,7 @@ use sqlx::{Connection, FromRow, PgConnection, Row};
 use uuid::Uuid;
 
 use super::customer_holds;
-use crate::model::hold::HoldKind;
-use crate::model::names::{ANNOUNCEMENT, EMAIL};
+use crate::model::hold::{HoldKind, has_derived_owners};
 use crate::queue::operate::action_log::log_actions;
 use crate::queue::operate::single::Operator;
 use crate::queue::sql::was_asked_to_wait;
@@ -82,7 +81,7 @@ pub async fn hold(
     owner: &str,
     by: &Operator,
 ) -> Result<bool, sqlx::Error> {
-    if [EMAIL, ANNOUNCEMENT].contains(&channel.as_str()) && !can_own_mail(connection, channel, owner).await? {
+    if has_derived_owners(channel.as_str()) && !can_own_mail(connection, channel, owner).await? {
         return Err(sqlx::Error::InvalidArgument(format!(
             "nothing was held, because the owner of a mail in {channel} is a UUID in lower case; \
              postrider::channels::owners_meant finds the owners for an address or an account"
