@@ -11,6 +11,7 @@ use super::{AnnouncementId, AnnouncementSent};
 use crate::host::recorder::Recorder;
 use crate::queue::log_action;
 use crate::queue::pooler::statement;
+use crate::queue::record::savepoint::Savepoint;
 
 const MAX_SUBJECT_CHARS: usize = 200;
 const MAX_TEXT_BYTES: usize = 64 * 1024;
@@ -116,10 +117,23 @@ pub async fn preview_announcement(
 ///
 /// Until the caller's transaction ends, these accounts cannot be deleted or get another handle. Logins and other
 /// changes go on. An account that is disabled meanwhile has the announcement in its inbox, and gets no e-mail.
+/// Outside a transaction, the function uses one of its own.
 ///
 /// # Errors
 /// The announcement does not exist or was already sent, or the database failed.
 pub async fn send_announcement(
+    connection: &mut PgConnection,
+    recorder: &Recorder,
+    announcement: AnnouncementId,
+    progress: &mut (dyn FnMut(u64) + Send),
+) -> Result<Acted<Reach>, ActError> {
+    // Without a transaction, an error would leave the announcement marked as sent, and without its e-mails.
+    let mut savepoint = Savepoint::begin(connection).await?;
+    let sent = mark_and_record(savepoint.connection(), recorder, announcement, progress).await?;
+    Ok(savepoint.finish(Ok(sent)).await?)
+}
+
+async fn mark_and_record(
     connection: &mut PgConnection,
     recorder: &Recorder,
     announcement: AnnouncementId,

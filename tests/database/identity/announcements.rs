@@ -41,6 +41,21 @@ impl IdentityFixture {
 }
 
 #[tokio::test]
+async fn an_announcement_that_fails_outside_a_transaction_can_be_sent_again() {
+    let world = IdentityFixture::new().await;
+    let (ada, _) = world.account_at("ada@a.example").await;
+    let (announcement, connection) = (world.draft(false).await, &mut world.connect().await);
+
+    let refuse = "alter table postrider.deliveries add constraint refuses check (false) not valid";
+    support::sql::execute(connection, refuse).await;
+    assert!(send_announcement(connection, &world.recorder, announcement, &mut |_| ()).await.is_err());
+
+    support::sql::execute(connection, "alter table postrider.deliveries drop constraint refuses").await;
+    send_announcement(connection, &world.recorder, announcement, &mut |_| ()).await.unwrap().committed();
+    assert_eq!(world.mailed(announcement).await, [ada]);
+}
+
+#[tokio::test]
 async fn an_announcement_is_in_every_active_accounts_inbox_and_mailed_to_those_who_have_an_address_and_want_it() {
     for essential in [false, true] {
         let world = IdentityFixture::new().await;
