@@ -7,6 +7,7 @@
 use postrider_actors::ChannelName;
 use sqlx::{AssertSqlSafe, PgConnection};
 use uuid::Uuid;
+use uuid::fmt::Hyphenated;
 
 use crate::identity::{MAIL_BY_ADDRESS_JOIN_SQL, address_spellings, can_read_accounts};
 
@@ -18,7 +19,8 @@ pub(crate) async fn find_owners_of_person(
     name: &str,
     accounts: Vec<String>,
 ) -> Result<Vec<String>, sqlx::Error> {
-    if accounts.is_empty() && Uuid::try_parse(name).is_ok() {
+    // `postrider.account_id` takes only the form with hyphens for a UUID.
+    if accounts.is_empty() && name.len() == Hyphenated::LENGTH && Uuid::try_parse(name).is_ok() {
         return Ok(vec![name.to_ascii_lowercase()]);
     }
 
