@@ -161,7 +161,7 @@ impl Event for AccountEnabled {
 /// An address, telephone or another means to recover an account has changed. The reference
 /// domain does not record this event; a host does if its receivers of security events asked for it.
 ///
-/// If your users have ids of your own, call `postrider.tell_streams` instead, as [`CredentialChanged`] shows.
+/// Like [`CredentialChanged`], it is refused for a user of your own tables. Call `postrider.tell_streams` instead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct RecoveryInformationChanged {
     /// The account that can be recovered.
@@ -175,7 +175,7 @@ impl Event for RecoveryInformationChanged {
 /// An account's user must change a credential, for example a password that became known. The reference domain does not
 /// record this event; a host does if its receivers of security events asked for it.
 ///
-/// If your users have ids of your own, call `postrider.tell_streams` instead, as [`CredentialChanged`] shows.
+/// Like [`CredentialChanged`], it is refused for a user of your own tables. Call `postrider.tell_streams` instead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct CredentialChangeRequired {
     /// The account that the credential belongs to.
