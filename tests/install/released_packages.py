@@ -51,7 +51,8 @@ EXCEPTED: list[Excepted] = [
         [
             "python_verdicts.py: test_sealed_and_unsealed_content_get_the_verdicts_of_the_vectors",
             "content.test.ts: sealed and unsealed content get the verdicts of the vectors",
-            "python_django.py: test_a_reset_from_a_domain_that_serve_does_not_allow_is_only_logged_as_the_production_guide_says",
+            "python_django.py: "
+            + "test_a_reset_from_a_domain_that_serve_does_not_allow_is_only_logged_as_the_production_guide_says",
         ],
         "Mail from a domain that no replica allows is recorded and waits. The release refused it.",
         [
