@@ -37,7 +37,7 @@ async fn a_code_that_an_operator_has_locked_is_replaced_at_once_and_never_sent()
     let (host, mut session) = (&mut impatient(&postgres).await, postgres.connect().await);
     for owners_take_turns in [false, true] {
         if owners_take_turns {
-            queue::hold(host, &name("email"), "another", &operator()).await.unwrap();
+            queue::hold(host, &name("email"), &uuid::Uuid::nil().to_string(), &operator()).await.unwrap();
         }
         for claims_meanwhile in [false, true] {
             let stale = code(host, true).await;
