@@ -74,7 +74,7 @@ async fn doctor_names_each_failed_check_with_a_fix_and_exits_with_8() {
         .await;
     let operator = Operator::new("ada").unwrap();
     let channel = "email".parse().unwrap();
-    assert!(hold(&mut database.connect().await, &channel, "somebody", &operator).await.unwrap());
+    assert!(hold(&mut database.connect().await, &channel, &uuid::Uuid::nil().to_string(), &operator).await.unwrap());
     let (url, absent) = (database.url(), scratch.arg("absent.pem"));
     let dns = Dns::saying(sized(Found::Code(ResponseCode::Refused), Found::Silence)).await;
     let broken = dns.address().to_string();

@@ -214,11 +214,13 @@ async fn a_reminder_is_cancelled_once_and_retried() -> Done {
 
 #[tokio::test]
 async fn the_secret_of_a_new_endpoint_verifies_its_webhook_also_after_a_reload() -> Done {
-    let host = Host::new().await;
+    let mut host = Host::new().await;
     let (post, tx) = &mut host.start().await;
     for customer in ["acme", "mill"] {
-        // The new key counts only from the next reload on.
-        fs::remove_file(host.scratch.join("webhook.key"))?;
+        // A rotation puts a new key before the old ones. It counts only from the next reload on.
+        let old_key = host.scratch.join(format!("before-{customer}.key"));
+        fs::rename(host.scratch.join("webhook.key"), &old_key)?;
+        host.settings.webhook_key.insert(1, Key::file(old_key));
         secret(&host.scratch, "webhook.key");
         let path = format!("/{customer}");
         let shown = add_endpoint(post, customer, &host.receiver.url(&path)).await;

@@ -106,6 +106,11 @@ const ROWS: &[Row] = &[
         ],
     },
     Row {
+        first_words: "The database [was restored]",
+        promise: Promise::OneMinute,
+        faults: &[Fault::without_mail("a restore is held", Some("update postrider.channels set restored_at = now()"))],
+    },
+    Row {
         first_words: "The relay refuses",
         promise: Promise::OneMinute,
         faults: &[Fault::mail(
