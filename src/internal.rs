@@ -2,7 +2,6 @@
 
 pub use crate::channels::mail::announcement::reference_announcement;
 pub use crate::channels::receivers::owners_to_hold;
-pub use crate::channels::webhook::known_keys::confirm_key as confirm_webhook_key;
 pub use crate::model::cause::parse_cause_filter;
 pub use crate::model::policy::with_exceedable_slots;
 pub use crate::queue::inspect::problems::TEST_SUBJECT;

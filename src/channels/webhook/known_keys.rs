@@ -62,7 +62,12 @@ impl KnownKeys {
     }
 }
 
-/// Makes the first of `key` known, because an operator changes to it. The other known keys stay.
+/// Confirms that the first of `key` replaces a lost webhook key, as `postrider webhooks secret --new-key` does. It may
+/// then sign, from the next start or reload on. The earlier key stays valid until a start without it.
+///
+/// Each secret that was derived from the lost key changes, so give every receiver its new
+/// [`endpoint_secret`](super::endpoint_secret). If you still have the old key, call [`reseal`](super::reseal) instead,
+/// which keeps the secrets.
 ///
 /// # Errors
 /// The database failed.
@@ -76,16 +81,25 @@ pub async fn confirm_key(connection: &mut PgConnection, key: &WebhookKey) -> Res
     known.store(connection).await
 }
 
-/// Refuses to derive secrets from a key that is not known, unless the running replicas sign with it. `dev` does so with
-/// a key of its own.
+/// Refuses a key that is not known.
 pub(super) async fn require_known_key(connection: &mut PgConnection, key: &WebhookKey) -> Result<(), ReceiverError> {
-    if !KnownKeys::read(connection, key).await?.excludes(key)
-        || key.is_used_by(&replicas(connection).await?) == Some(true)
-    {
+    if !KnownKeys::read(connection, key).await?.excludes(key) {
         return Ok(());
     }
     Err(ReceiverError::refused_with_hint(
         "the endpoints' secrets come from another webhook key, so this key would give wrong ones",
-        "use the --webhook-key that `serve` had before; if it is lost, pass --new-key to `postrider webhooks secret`",
+        "use the --webhook-key that `serve` had before; if it is lost, pass --new-key to `postrider webhooks secret`, \
+         or in Rust call webhook::confirm_key",
     ))
+}
+
+/// Also accepts a key that the running replicas sign with, as `dev` does with a key of its own.
+pub(super) async fn require_known_or_used_key(
+    connection: &mut PgConnection,
+    key: &WebhookKey,
+) -> Result<(), ReceiverError> {
+    match require_known_key(connection, key).await {
+        Err(ReceiverError::Refused { .. }) if key.is_used_by(&replicas(connection).await?) == Some(true) => Ok(()),
+        result => result,
+    }
 }

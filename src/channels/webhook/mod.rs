@@ -15,7 +15,7 @@ mod headers;
 mod key;
 #[cfg(feature = "embed")]
 pub(crate) mod key_check;
-pub(crate) mod known_keys;
+mod known_keys;
 mod receivers;
 mod replay;
 mod sealing;
@@ -37,6 +37,7 @@ pub(crate) use self::failing::FailureTracker;
 pub(crate) use self::failing::SYSTEM_CUSTOMER;
 pub use self::headers::HeaderChanges;
 pub use self::key::WebhookKey;
+pub use self::known_keys::confirm_key;
 pub use self::receivers::{EndpointDetails, EndpointSettings, Endpoints};
 pub use self::replay::{Replay, replay_accepted, replay_cancelled, replay_refused};
 pub use self::sealing::{endpoint_secret, reseal, rotate_endpoint_secret};

@@ -8,7 +8,7 @@ use sqlx::{Connection, PgConnection};
 
 use super::credentials::{Credentials, credential_columns, headers_label, secrets_label};
 use super::headers::Headers;
-use super::known_keys::{confirm_key, require_known_key};
+use super::known_keys::{confirm_key, require_known_key, require_known_or_used_key};
 use super::{EndpointId, EndpointSecret, EndpointSettings, Endpoints, WebhookKey};
 use crate::queue::{Operator, log_action, replicas};
 use crate::receivers::{ReceiverError, ReceiverKind};
@@ -38,7 +38,7 @@ pub async fn endpoint_secret(
     let Some(credentials) = found else { return Ok(None) };
 
     if !credentials.sealed.contains_key(&secrets_label(credentials.generation)) {
-        require_known_key(connection, key).await?;
+        require_known_or_used_key(connection, key).await?;
     }
     Ok(Some(credentials.current_secret(key)?))
 }
@@ -60,7 +60,7 @@ pub async fn rotate_endpoint_secret(
 ) -> Result<Option<EndpointSecret>, ReceiverError> {
     let mut transaction = connection.begin().await?;
     let Some(mut credentials) = lock_credentials(&mut transaction, id).await? else { return Ok(None) };
-    require_known_key(&mut transaction, key).await?;
+    require_known_or_used_key(&mut transaction, key).await?;
     rotate(&mut transaction, &mut credentials).await?;
     let action = json!({ "receiver": Endpoints::NOUN, "owner": id, "changes": { "secret": {} }, "by": by.name() });
     log_action(&mut transaction, "receiver_changed", &action).await?;
@@ -71,18 +71,15 @@ pub async fn rotate_endpoint_secret(
 /// Seals the secrets and headers of all endpoints under the first key, so that the other keys can be removed. Returns
 /// the number of endpoints. Messages keep every signature that they had, so no receiver has to act.
 ///
-/// Replicas may then send with the first key alone. So a call with only a new key confirms that it replaces a lost one,
-/// and receivers need its secrets.
+/// Replicas may then send with the first key alone. If the old key is lost, call [`confirm_key`] instead.
 ///
 /// # Errors
-/// A running replica lacks the first key, no key opens a value, or the database failed. Each endpoint is changed in a
-/// transaction of its own, and the call can be repeated.
+/// A running replica lacks the first key, the secrets come from none of the keys, no key opens a value, or the database
+/// failed. Each endpoint is changed in a transaction of its own, and the call can be repeated.
 pub async fn reseal(connection: &mut PgConnection, key: &WebhookKey, by: &Operator) -> Result<usize, ReceiverError> {
     check_sealing_key(connection, Some(key)).await?;
-    // The secrets of a wrong old key would be stored for good.
-    if key.shared_setting().values.len() > 1 {
-        require_known_key(connection, key).await?;
-    }
+    // The secrets of a wrong old key would be stored for good. Running replicas vouch only for the new key.
+    require_known_key(connection, key).await?;
 
     let all = sqlx::query_scalar("select e.id from postrider.webhook_endpoints e order by e.id");
     let ids: Vec<EndpointId> = all.fetch_all(&mut *connection).await?;

@@ -226,7 +226,7 @@ async fn the_documented_steps_retire_a_webhook_key_and_every_receiver_verifies_a
         verify().await;
     }
     let shown_meanwhile = secret(&late, &new_first).await;
-    site.webhooks(&["reseal", "--webhook-key", &new]).await.failed(2, &[&sealed, "no webhook key opens"]);
+    site.webhooks(&["reseal", "--webhook-key", &new]).await.failed(2, &["another webhook key"]);
     site.webhooks(&["reseal", "--webhook-key", &new, "--webhook-key", &old]).await.ok();
     std::mem::replace(&mut running, serve(&new).await).terminate().await;
     verify().await;

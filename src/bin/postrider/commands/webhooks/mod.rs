@@ -7,10 +7,10 @@ use chrono::SecondsFormat;
 use clap::{Args, Subcommand};
 use postrider::Key;
 use postrider::channels::webhook::{
-    EndpointDetails, EndpointId, EndpointSettings, Endpoints, WebhookKey, endpoint_secret, reseal,
+    EndpointDetails, EndpointId, EndpointSettings, Endpoints, WebhookKey, confirm_key, endpoint_secret, reseal,
     rotate_endpoint_secret,
 };
-use postrider::internal::{confirm_webhook_key, webhook_key};
+use postrider::internal::webhook_key;
 use postrider::keys::text_file::shown;
 use postrider::queue::{Operator, replicas};
 use sqlx::PgConnection;
@@ -208,7 +208,7 @@ async fn show_or_rotate_secret(
             .advise("pass the file that `serve` has, or add --new-key if you are about to change the key"));
     }
     if arguments.new_key {
-        confirm_webhook_key(connection, key).await.map_err(query_failure("confirming the new key"))?;
+        confirm_key(connection, key).await.map_err(query_failure("confirming the new key"))?;
         print_stderr(
             "this key may sign from the next start or reload of `serve` on; give each receiver its new secret",
         );
