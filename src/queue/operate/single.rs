@@ -138,7 +138,8 @@ pub(super) async fn lock_delivery(
 
 /// Retries a failed delivery, or a cancelled one without an ordering key. It is due at once, and its MAX_AGE and
 /// backoff start over. It goes to the current URL of a registered receiver. Records a `delivery_retried` event with the
-/// operator's name.
+/// operator's name. In a restored database, a delivery that came with the dump waits for
+/// [`release_restored`](crate::queue::release_restored).
 ///
 /// This takes anybody's delivery. For a customer's request, use [`Customer::resend`](crate::Customer::resend).
 ///

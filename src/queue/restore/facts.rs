@@ -83,6 +83,19 @@ impl DatabaseFacts {
     }
 }
 
+/// Returns when a restore began to hold the urgent mail, or `None` if none holds it. In a restored database, no mail is
+/// set aside or brought back until `transaction` ends.
+pub(in crate::queue) async fn lock_mail_hold(
+    transaction: &mut PgConnection,
+) -> Result<Option<DateTime<Utc>>, sqlx::Error> {
+    let lock = sqlx::query_scalar(concat! {
+        "select c.restored_at from postrider.channels c
+          where c.name = $1 and (c.restored_at is not null or ", is_from_elsewhere!(), ")
+            for share"
+    });
+    Ok(lock.bind(URGENT_MAIL_CHANNEL).fetch_optional(transaction).await?.flatten())
+}
+
 /// Notes that a sender uses this database, so that a copy of it is recognised. Skips the rows that are locked, and
 /// those of a restore that has happened since the caller's last look.
 pub(super) async fn mark_as_served(connection: &mut PgConnection) -> Result<(), sqlx::Error> {

@@ -13,7 +13,7 @@ use crate::model::diagnosis::URGENT_MAIL_CHANNEL;
 /// A batch takes a fraction of the actors' statement timeout.
 const BATCH_SIZE: i64 = 2000;
 
-/// Whether the pending delivery `d` is set aside.
+/// Whether the delivery `d` is set aside, or was when it was cancelled. `find_duplicate.sql` has a copy.
 macro_rules! is_set_aside {
     () => {
         "d.ready_at > timestamptz '3000-01-01 00:00+00'"

@@ -15,6 +15,7 @@ use chrono::{DateTime, Utc};
 use serde_json::json;
 use sqlx::{Connection, PgConnection};
 
+pub(super) use self::facts::lock_mail_hold;
 use self::facts::{DatabaseFacts, mark_as_copy, mark_as_own};
 use self::mail::{MailCursor, bring_back, set_aside};
 use crate::model::boxed::BoxFuture;

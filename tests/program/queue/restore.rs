@@ -1,14 +1,16 @@
 //! A restored dump sends only new urgent mail, until an operator releases it.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
-use postrider::Channels;
+use postrider::channels::simple::{Attempt, Outcome, SimpleMessage};
 use postrider::channels::webhook::{Webhook, WebhookKey};
 use postrider::host::testing::{answer, deliver_all};
 use postrider::local::mailbox::Mailbox;
 use postrider::local::postgres::Binaries;
 use postrider::outbound::{HttpsClient, HttpsConfig};
 use postrider::queue::{self, Operator, fetch};
+use postrider::{Channels, Key, Postrider, Settings};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::process::Command;
 
@@ -233,6 +235,165 @@ async fn no_other_command_releases_a_restored_database() {
     site.run(&whole_channel("release")).await.ok();
     site.assert_the_rest_is_sent_once().await;
     serve.terminate().await;
+}
+
+#[tokio::test]
+async fn old_mail_neither_swallows_nor_holds_up_a_new_reset_to_the_same_person() {
+    const RESET: &str = ", dedup_key => 'reset', max_age => '30 minutes'";
+    let people = ["early", "erased", "later", "replacing", "snapshot"];
+    let mut site = RestoreFixture::production().await;
+    for person in people {
+        site.mail(person, RESET).await;
+    }
+    site.restore().await;
+
+    // The old mail is not set aside yet. A key still counts among new mail.
+    site.mail("early", RESET).await;
+    site.mail("early", RESET).await;
+    let serve = site.serve(&[]).await;
+
+    site.mail("later", RESET).await;
+    site.mail("replacing", &format!("{RESET}, replace => true")).await;
+    site.database().execute("select postrider.erase(address => 'erased@rcpt.example')").await;
+    site.mail("erased", RESET).await;
+    let in_snapshot = format!(
+        "begin isolation level repeatable read;
+         select postrider.send_mail(array['snapshot@rcpt.example'], subject => 'A', text => 'B'{RESET});
+         commit"
+    );
+    site.database().execute(&in_snapshot).await;
+
+    for person in people {
+        site.wait_for_mail(person).await;
+    }
+    serve.terminate().await;
+    assert_eq!(site.recipients(), people);
+
+    // After the release, the old mail counts for its key again.
+    site.release().await.ok();
+    let pending: i64 = site.database().scalar(PENDING).await;
+    site.mail("later", RESET).await;
+    assert_eq!(site.database().scalar::<i64>(PENDING).await, pending);
+}
+
+#[tokio::test]
+async fn old_mail_in_a_copy_of_a_template_swallows_no_new_reset() {
+    let mut site = RestoreFixture::production().await;
+    site.mail("ada", ", dedup_key => 'reset'").await;
+    site.copy_as_template().await;
+    let serve = site.serve(&[]).await;
+
+    site.mail("ada", ", dedup_key => 'reset'").await;
+    site.wait_for_mail("ada").await;
+    serve.terminate().await;
+}
+
+#[tokio::test]
+async fn a_retry_leaves_the_old_mail_waiting_for_the_release_and_sends_the_new() {
+    for is_template in [false, true] {
+        let mut site = RestoreFixture::production().await;
+        let of = |name| format!("payload::text like '%{name}@rcpt.example%'");
+        let fail = |name| {
+            let failed = "status = 'failed', status_since = now(), last_error = '421'";
+            format!("update postrider.deliveries set {failed} where {}", of(name))
+        };
+        for name in ["failed", "single", "cancelled"] {
+            site.mail(name, "").await;
+        }
+        site.database().execute(&format!("{}; {}", fail("failed"), fail("single"))).await;
+        if is_template {
+            site.copy_as_template().await
+        } else {
+            site.restore().await
+        }
+        site.serve(&[]).await.terminate().await;
+
+        let id = async |name| -> String {
+            site.database().scalar(&format!("select id::text from postrider.deliveries where {}", of(name))).await
+        };
+        site.mail("new", "").await;
+        site.database().execute(&fail("new")).await;
+        let retried = site.run(&["deliveries", "retry", &id("single").await]).await;
+        assert!(retried.code == Some(0) && retried.stderr.contains(RELEASE), "{retried:?}");
+        site.run(&["deliveries", "retry", "--channel", "email", "--error", "421", "--yes"]).await.ok();
+        site.run(&["deliveries", "cancel", &id("cancelled").await]).await.ok();
+        site.run(&["deliveries", "retry", &id("cancelled").await]).await.ok();
+
+        let serve = site.serve(&[]).await;
+        site.wait_for_mail("new").await;
+        site.assert_only_new_mail_is_sent("newer").await;
+        assert_eq!(site.recipients(), ["new", "newer"]);
+
+        site.release().await.ok();
+        eventually(TIMEOUT, "nothing waits", async || site.database().scalar::<i64>(PENDING).await == 0).await;
+        assert_eq!(site.recipients(), ["cancelled", "failed", "new", "newer", "old", "single"]);
+        serve.terminate().await;
+    }
+}
+
+#[tokio::test]
+async fn mail_that_was_cancelled_while_it_was_set_aside_is_sent_by_a_retry_after_the_release() {
+    let mut site = RestoreFixture::production().await;
+    site.restore().await;
+    let serve = site.serve(&[]).await;
+    let id: String = site.database().scalar("select id::text from postrider.deliveries where channel = 'email'").await;
+    site.run(&["deliveries", "cancel", &id]).await.ok();
+
+    site.release().await.ok();
+    site.run(&["deliveries", "retry", "--channel", "email", "--status", "cancelled", "--yes"]).await.ok();
+    site.assert_the_rest_is_sent_once().await;
+    serve.terminate().await;
+}
+
+#[derive(Serialize, Deserialize)]
+struct Sms(String);
+
+impl SimpleMessage for Sms {
+    const CHANNEL: &str = "sms";
+}
+
+#[tokio::test]
+async fn an_embedded_postrider_holds_the_hosts_own_channel_until_the_host_releases_the_restore() {
+    let mut site = RestoreFixture::production().await;
+    let texts = Arc::new(Mutex::new(Vec::new()));
+    let start = async |site: &RestoreFixture, send| {
+        let mut settings = Settings::default();
+        settings.database_url = Some(site.database().url());
+        settings.migrate = false;
+        settings.send = send;
+        settings.name_server = name_server().parse().ok();
+        settings.seal_keys = vec![Key::text("none")];
+        settings.mail_from = Some("post@mill.example".into());
+        settings.smtp_urls = vec![format!("smtp+plain://{}", site.relay.address())];
+
+        let texts = texts.clone();
+        let send_sms = move |Sms(text): Sms, _: Attempt| {
+            texts.lock().unwrap().push(text);
+            async { Outcome::Succeeded }
+        };
+        Postrider::builder(settings).simple_channel(send_sms).start().await.unwrap()
+    };
+    start(&site, true).await.shut_down().await;
+    let post = start(&site, false).await;
+    post.send(&mut site.database().connect().await, Sms("old".into())).await.unwrap();
+    post.shut_down().await;
+    site.mail("dumped", "").await;
+    site.restore().await;
+
+    let post = start(&site, true).await;
+    let connection = &mut site.database().connect().await;
+    post.send(&mut *connection, Sms("new".into())).await.unwrap();
+    site.mail("new", "").await;
+    site.wait_for_mail("new").await;
+    assert_eq!(site.database().scalar::<i64>(&format!("{ATTEMPTED} and channel = 'sms'")).await, 0);
+    assert!(texts.lock().unwrap().is_empty() && site.relay.received_by("dumped@rcpt.example").is_empty());
+
+    assert!(queue::release_restored(connection, &Operator::new("kim").unwrap()).await.unwrap());
+    site.wait_for_mail("dumped").await;
+    eventually(TIMEOUT, "both texts are sent", async || texts.lock().unwrap().len() >= 2).await;
+    post.shut_down().await;
+    texts.lock().unwrap().sort();
+    assert_eq!(*texts.lock().unwrap(), ["new", "old"]);
 }
 
 #[tokio::test]
