@@ -218,7 +218,7 @@ async fn the_secret_of_a_new_endpoint_verifies_its_webhook_also_after_a_reload()
     let (post, tx) = &mut host.start().await;
     for customer in ["acme", "mill"] {
         // A rotation puts a new key before the old ones. It counts only from the next reload on.
-        let old_key = host.scratch.join(format!("before-{customer}.key"));
+        let old_key = host.scratch.join(&format!("before-{customer}.key"));
         fs::rename(host.scratch.join("webhook.key"), &old_key)?;
         host.settings.webhook_key.insert(1, Key::file(old_key));
         secret(&host.scratch, "webhook.key");
