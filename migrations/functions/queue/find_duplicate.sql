@@ -17,12 +17,12 @@ begin
     end if;
     loop
         select pg_catalog.array_agg(p.claim_token), pg_catalog.array_agg(p.dedup_after) into tokens, taken
-          -- A delivery whose cancel is postponed no longer waits. Neither does mail that a restore has set aside, or is about
-          -- to: see src/queue/restore/mail.rs. The delivery's id then serves as the token.
+          -- A delivery whose cancel is postponed no longer waits. Neither does one that a restore has set aside, or one from
+          -- a dump that is not held yet: see src/queue/restore. The delivery's id then serves as the token.
           from (select coalesce(d.claim_token,
                                 (select c.delivery from postrider.postponed_cancels c where c.delivery = d.id limit 1),
                                 case when d.ready_at > timestamptz '3000-01-01 00:00+00' then d.id
-                                     when d.channel = 'email' and d.recorded_in is distinct from d.tableoid
+                                     when d.recorded_in is distinct from d.tableoid
                                      then (select d.id from postrider.channels c
                                             where c.name = d.channel and c.served_in[2] <> d.tableoid::bigint) end) as claim_token,
                        d.dedup_after
