@@ -410,7 +410,7 @@ pub(crate) async fn report_held_channels(connection: &mut PgConnection, only: Op
     print_hold_notices(connection, |notice| only.is_none_or(|only| covers(notice, only))).await
 }
 
-pub(super) async fn print_restore_notice(connection: &mut PgConnection) -> Result<(), Failure> {
+async fn print_restore_notice(connection: &mut PgConnection) -> Result<(), Failure> {
     let held = queue::held_channels(connection).await.map_err(query_failure("listing held channels"))?;
     holds::restore_notice(&held).into_iter().for_each(print_stderr);
     Ok(())

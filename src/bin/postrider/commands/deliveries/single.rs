@@ -6,7 +6,6 @@ use postrider::queue::{self, OperateError, Operator};
 use postrider_actors::DeliveryId;
 
 use super::bulk::confirm;
-use super::hold::print_restore_notice;
 use super::query_failure;
 use crate::connection::ReconnectingSession;
 use crate::failure::{Exit, Failure, exit_code_for};
@@ -30,7 +29,6 @@ pub(super) async fn retry(
         "delivery {id} is due now, by {}; the receiver may get it twice, with the same id",
         by.name()
     ));
-    print_restore_notice(connection).await?;
     old_url_note(connection, id)
         .await
         .map_err(query_failure("reading the receiver"))?
