@@ -9,7 +9,7 @@ use uuid::Uuid;
 use crate::model::error_kinds::KindTrait;
 use crate::queue::inspect::filter::{Filter, Period};
 use crate::queue::inspect::search::{DeliverySearch, SearchPage, first_id_at};
-use crate::queue::restore::mail::{is_set_aside, shift};
+use crate::queue::restore::mail::own_due_at;
 use crate::queue::sql::{entered_status_at, is_paced};
 
 /// Statements that read the latest deliveries of each channel and status stop after this many.
@@ -106,7 +106,7 @@ macro_rules! delivery_row_columns {
                     or d.metadata @? 'strict $.**{127} ? (@.type() == \"object\" || @.type() == \"array\")'
                   then pg_catalog.jsonb_build_object('unreadable', d.metadata::text) else d.metadata end as metadata,
              case when d.status = 'pending' and d.claimable and d.claim_token is null
-                  then case when ", is_set_aside!(), " then d.due_at - ", shift!(), " else d.due_at end end as due_at,
+                  then ", own_due_at!(), " end as due_at,
              case when d.claim_token is not null then d.due_at end as leased_until"
         }
     };

@@ -12,6 +12,7 @@ use crate::model::sqlstate::has_code;
 use crate::queue::operate::action_log::BatchedAction;
 use crate::queue::operate::single::Operator;
 use crate::queue::ordering::abandon::take_keys_within_row_limit;
+use crate::queue::restore::mail::own_due_at;
 
 /// The most unordered deliveries, and the most ordering keys, that one step moves.
 const BATCH_SIZE: i64 = 1000;
@@ -63,6 +64,7 @@ impl Relocation {
 ///
 /// The deliveries keep their id, payload, age and attempts, so `to` must understand their payloads. An ordering key
 /// moves as a whole and in its order, behind the deliveries that `to` has with the same key. Dedup keys are removed.
+/// In a restored database, mail that was set aside then waits for the hold of its new channel.
 /// Records a `deliveries_moved` event with the operator's name.
 ///
 /// # Errors
@@ -129,9 +131,9 @@ async fn move_unordered(
     to: &ChannelName,
     only: Option<&[Uuid]>,
 ) -> Result<u64, sqlx::Error> {
-    let moved = sqlx::query(
+    let moved = sqlx::query(concat! {
         "with chosen as materialized (
-             select d.id
+             select d.id, ", own_due_at!(), " as due_at
                from postrider.deliveries d
               where d.channel = $1 and d.status in ('pending', 'failed') and d.ordering_key is null
                 and (d.claim_token is null or d.due_at <= pg_catalog.statement_timestamp())
@@ -140,10 +142,10 @@ async fn move_unordered(
                 for no key update skip locked)
          update postrider.deliveries d
             set channel = $2, claim_token = null, claimable = true, parked = false, dedup_key = null, dedup_after = null,
-                ready_at = greatest(d.due_at, pg_catalog.statement_timestamp())
+                due_at = c.due_at, ready_at = greatest(c.due_at, pg_catalog.statement_timestamp())
            from chosen c
-          where d.id = c.id",
-    )
+          where d.id = c.id"
+    })
     .bind(from.as_str())
     .bind(to.as_str())
     .bind(BATCH_SIZE)
@@ -337,15 +339,15 @@ impl KeyMoves {
         .await?;
 
         // 2. Move the deliveries to their new places.
-        sqlx::query(
+        sqlx::query(concat! {
             "update postrider.deliveries d
                 set channel = $1, ordinal = m.ordinal, claimable = m.head, parked = false, claim_token = null,
-                    due_at = greatest(d.due_at, t.held_until),
-                    ready_at = greatest(d.due_at, t.held_until, pg_catalog.statement_timestamp())
+                    due_at = greatest(", own_due_at!(), ", t.held_until),
+                    ready_at = greatest(", own_due_at!(), ", t.held_until, pg_catalog.statement_timestamp())
                from unnest($2::uuid[], $3::text[], $4::bigint[], $5::boolean[]) as m (id, ordering_key, ordinal, head)
                join postrider.delivery_orderings t on t.channel = $1 and t.ordering_key = m.ordering_key
-              where d.id = m.id",
-        )
+              where d.id = m.id"
+        })
         .bind(to.as_str())
         .bind(&self.ids)
         .bind(&self.delivery_keys)

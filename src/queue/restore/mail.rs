@@ -29,6 +29,18 @@ macro_rules! shift {
 }
 pub(in crate::queue) use shift;
 
+/// When the delivery `d` is due without the shift. The release finds only the pending mail of one channel, so a retry
+/// and a move must take the shift off themselves.
+macro_rules! own_due_at {
+    () => {
+        concat! {
+            "case when ", $crate::queue::restore::mail::is_set_aside!(), "
+  then d.due_at - ", $crate::queue::restore::mail::shift!(), " else d.due_at end"
+        }
+    };
+}
+pub(in crate::queue) use own_due_at;
+
 /// Applies `$changes` to the mail `d` that meets `$condition`, in the batch after the cursor `$2`, `$3`. Returns the
 /// next cursor if the batch is full.
 ///

@@ -345,6 +345,47 @@ async fn mail_that_was_cancelled_while_it_was_set_aside_is_sent_by_a_retry_after
     serve.terminate().await;
 }
 
+#[tokio::test]
+async fn mail_that_is_moved_or_replaced_while_it_is_set_aside_gets_its_own_time_back() {
+    let mut site = RestoreFixture::production().await;
+    site.mail("later", ", delay => '12 hours'").await;
+    site.mail("replaced", ", dedup_key => 'code', delay => '12 hours'").await;
+    site.database().execute("select postrider.enqueue('email', 'kim', 'there', '1', ordering_key => 'kim')").await;
+    let ids: Vec<String> = site.database().scalar("select array_agg(id::text) from postrider.deliveries").await;
+    let times = format!(
+        "select array_agg(status || due_at::text || (ready_at < '3000-01-01') order by id)
+           from postrider.deliveries where id = any ('{{{}}}')",
+        ids.join(",")
+    );
+    let times_before: Vec<String> = site.database().scalar(&times).await;
+
+    site.restore().await;
+    run(&["migrate", "--database-url", &site.database().superuser_url()]).await.ok();
+    site.mail("replaced", ", dedup_key => 'code', replace => true").await;
+    site.run(&["deliveries", "move", "email", "announcement", "--yes"]).await.ok();
+    let is_held = "select held_since is not null from postrider.channels where name = 'announcement'";
+    assert!(site.database().scalar::<bool>(is_held).await, "the new channel keeps the moved mail back");
+
+    site.release().await.ok();
+    site.run(&["deliveries", "retry", "--status", "cancelled", "--include", "replaced", "--yes"]).await.ok();
+    assert_eq!(site.database().scalar::<Vec<String>>(&times).await, times_before);
+}
+
+#[tokio::test]
+async fn send_now_sends_a_mail_that_is_set_aside() {
+    let mut site = RestoreFixture::production().await;
+    site.restore().await;
+    let serve = site.serve(&[]).await;
+    site.assert_only_new_mail_is_sent("new").await;
+
+    let old = "select id::text from postrider.deliveries where channel = 'email' and status = 'pending'";
+    let id = site.database().scalar::<String>(old).await.parse().unwrap();
+    let by = Operator::new("kim").unwrap();
+    assert!(queue::send_now(&mut site.database().connect().await, id, &by).await.unwrap());
+    site.wait_for_mail("old").await;
+    serve.terminate().await;
+}
+
 #[derive(Serialize, Deserialize)]
 struct Sms(String);
 
