@@ -216,9 +216,10 @@ async fn find_outage_retries(
 /// Selects the waiting deliveries that [`make_all_due`] makes due.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Waiting {
-    /// All that wait for a retry.
+    /// All that wait for a retry, which is the same as `Retries(None)`. No variant ends a delay.
     All,
-    /// Those that wait for a retry. With an error, only if the last attempt ended with it.
+    /// Those that wait for a retry. With an error, only if the last attempt ended with it. Without one, this is the
+    /// same as [`All`](Self::All).
     Retries(Option<Reason>),
 }
 
@@ -379,7 +380,8 @@ async fn end_lane_waits(transaction: &mut PgConnection, selection: &WaitSelectio
 }
 
 /// Makes up to [`BATCH_SIZE`] deliveries due, and returns their ids. A delivery without an error has had no attempt, so
-/// it waits for its caller's delay.
+/// it waits for its caller's delay. So does one that was cancelled with a reason and retried during its delay, which
+/// ends at `status_since`.
 ///
 /// `$3` is the size of the batch. The other parameters are the fields of `selection`: `$1` the channel, `$2` the owner,
 /// `$4` the error and `$5` the causes.
@@ -395,6 +397,7 @@ async fn end_delivery_waits(
               cross join lateral ", key_times!(), " o
               where d.channel = $1 and ($2::text is null or d.owner = $2)
                 and d.last_error is not null and ($4::text is null or d.last_error = $4)
+                and (d.attempt > 0 or d.status_since <= pg_catalog.statement_timestamp())
                 and ($5::text is null or ", has_one_of_causes!("$5"), ")
                 -- Planner hint: `<> 'succeeded'` repeats the condition of the index deliveries_by_owner.
                 and d.status = 'pending' and d.status <> 'succeeded' and d.claim_token is null

@@ -420,6 +420,23 @@ async fn undoing_a_cancel_keeps_the_delay_and_the_own_maximum_age_of_a_message()
     assert_eq!(site.sql(times).await, "pending t t, pending f f t");
 }
 
+#[tokio::test]
+async fn make_due_keeps_the_delay_of_a_message_that_was_replaced_and_then_retried() {
+    let site = ApiServer::new().await;
+    let reminder = "select postrider.send_mail('{ada@rcpt.example}', 'Reminder', '1', delay => '20 days',
+                                               dedup_key => 'trial', replace => true)";
+    site.sql(reminder).await;
+    site.sql(reminder).await;
+    let retry = ["deliveries", "retry", "--status", "cancelled", "--include", "replaced", "--yes"];
+    assert_eq!(site.run(&retry).await.ok(), "retried 1 delivery\n");
+
+    site.run(&["deliveries", "make-due", "--channel", "email", "--error", "superseded"]).await;
+    site.run(&["deliveries", "make-due", "--channel", "email", "--owner", "ada@rcpt.example"]).await.ok();
+    let delayed =
+        "select count(*)::text from postrider.deliveries where status = 'pending' and due_at > now() + '19 days'";
+    assert_eq!(site.sql(delayed).await, "2");
+}
+
 /// Each case is a subject with its events. A mark behind an event says how it has ended, and no mark that it arrived:
 /// `!` refused, `~` refused eight days ago, `#` expired at the head of its key, `.` still waiting.
 #[tokio::test]
