@@ -1,5 +1,5 @@
-//! The SQL that recognises replaced messages and bounces. A bulk retry leaves both out, and the queue cannot tell them
-//! itself, because it knows no payloads.
+//! The SQL that recognises replaced messages, bounces and the webhooks of former customers. A retry leaves them out,
+//! and the queue cannot tell them itself, because it knows no payloads and no receivers.
 
 use std::sync::LazyLock;
 
@@ -70,6 +70,20 @@ pub(crate) const FIND_REPLACED_SQL: &str = r#"
       from asked a
       join account_states later on later.owner = a.owner and later.subject = a.subject
      where (later.created_at, later.id) > (a.created_at, a.id) and (a.enables or not later.is_purge)"#;
+
+/// Whether the delivery `d` was recorded for a customer, so that [`FIND_HANDED_OVER_SQL`] must look at it.
+pub(crate) const HAS_CUSTOMER_SQL: &str = "d.channel = 'webhook' and d.subject is not null";
+
+/// Selects those of the webhooks `$1` that would reach another customer: the endpoint has a new one, who has or had the
+/// webhook's URL. A change of the customer clears `former_urls`.
+pub(crate) const FIND_HANDED_OVER_SQL: &str = "
+    select d.id
+      from postrider.deliveries d
+      join postrider.webhook_endpoints e
+        on e.id = case when d.owner ~ '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$' then d.owner::uuid end
+     where d.id = any ($1) and d.subject <> e.owner
+       and (d.destination = e.url
+            or pg_catalog.sha256(pg_catalog.convert_to(d.destination, 'UTF8')) = any (e.former_urls))";
 
 /// Whether the delivery `d` is a hard bounce. The other permanent replies, and those with a cause in the history, are
 /// about the relay, which an operator can fix.

@@ -102,7 +102,8 @@ pub use self::operate::plan::{Plan, PlanPart, PlanResult, Remark, Rule};
 pub use self::operate::purge::Deleted;
 pub use self::operate::purge::{delete_of_owner, delete_settled};
 pub(crate) use self::operate::redirect::{
-    count_with_other_destination, log_redirect, redirect, refresh_destinations, set_destination,
+    UsedDestination, count_with_other_destination, log_redirect, redirect, refresh_destinations, set_destination,
+    store_used_destinations,
 };
 pub use self::operate::relocate::{Relocation, relocate};
 pub use self::operate::select::{Selected, select, select_in};

@@ -3,7 +3,7 @@
 //! A delivery has a copy of its URL, and a change cannot rewrite every copy. The backlog may be too large for one
 //! short transaction, a sender may have read a delivery already, and a host may commit one just afterwards. So the
 //! endpoint notes the redirected URLs, the change rewrites a limited number of deliveries, and each attempt
-//! [catches up](current_destination) with the note.
+//! catches up with the note: see `TargetEndpoint::redirected_url`.
 
 use postrider_actors::DeliveryId;
 use sqlx::PgConnection;
@@ -19,6 +19,9 @@ const MAX_COUNTED: i64 = 10_000;
 
 /// Whether the delivery `d` follows its endpoint `e`. The subject of a webhook is the customer that it was recorded
 /// for, and a URL that the endpoint never had was its caller's choice.
+///
+/// A retry asks `postrider.new_destination`, which is too slow for a whole backlog. Right after a redirect both agree,
+/// because [`note_redirected_urls`] notes every URL that the function moves.
 macro_rules! follows {
     () => {
         "(d.subject = e.owner
@@ -51,13 +54,12 @@ pub(super) async fn read_address(connection: &mut PgConnection, id: &str) -> Res
     found.ok_or_else(|| ReceiverError::refused("there is no such endpoint"))
 }
 
-/// Refuses to give an endpoint to another customer while deliveries of the `former` one wait for its URL.
+/// Completes a change of the customer. It is refused while deliveries of the `former` one wait for the endpoint's URL.
 /// Sending them could be a leak, and cancelling them a loss, so the operator must decide.
-pub(super) async fn check_former_customer(
-    transaction: &mut PgConnection,
-    id: &str,
-    former: &str,
-) -> Result<(), ReceiverError> {
+///
+/// The endpoint forgets its earlier URLs. From now on it knows only those of the new customer, and a retry sends no
+/// other customer's delivery to one of them.
+pub(super) async fn hand_over(transaction: &mut PgConnection, id: &str, former: &str) -> Result<(), ReceiverError> {
     let waits = sqlx::query_scalar(concat! {
         "select exists (
              select from ", endpoint_with_backlog!(), "
@@ -65,12 +67,16 @@ pub(super) async fn check_former_customer(
                 and (d.destination = e.url
                      or pg_catalog.sha256(pg_catalog.convert_to(d.destination, 'UTF8')) = any (e.redirected_urls)))"
     });
-    if waits.bind(id).bind(former).persistent(false).fetch_one(transaction).await? {
+    if waits.bind(id).bind(former).persistent(false).fetch_one(&mut *transaction).await? {
         return Err(ReceiverError::refused_with_hint(
             "the endpoint has pending or failed deliveries of its present customer, and the new one would get them",
             "let them be sent or cancel them first, or change the URL together with the customer",
         ));
     }
+
+    let forget =
+        "update postrider.webhook_endpoints set former_urls = null, redirected_urls = null where id = $1::uuid";
+    sqlx::query(forget).bind(id).execute(transaction).await?;
     Ok(())
 }
 
@@ -81,6 +87,10 @@ pub(super) async fn note_redirected_urls(
     id: &str,
     redirects: bool,
 ) -> Result<(), sqlx::Error> {
+    if redirects {
+        note_unknown_urls(transaction, id).await?;
+    }
+
     let note = sqlx::query(
         "update postrider.webhook_endpoints e
             set redirected_urls = pg_catalog.array_remove(
@@ -89,6 +99,23 @@ pub(super) async fn note_redirected_urls(
           where e.id = $1::uuid",
     );
     note.bind(id).bind(redirects).execute(transaction).await.map(drop)
+}
+
+/// A delivery from before `former_urls_since` may have an earlier URL that was never noted, and a retry still moves it.
+/// This adds up to 100 such URLs to the endpoint's.
+async fn note_unknown_urls(transaction: &mut PgConnection, id: &str) -> Result<(), sqlx::Error> {
+    let note = sqlx::query(concat! {
+        "with unknown as materialized (
+             select distinct pg_catalog.sha256(pg_catalog.convert_to(d.destination, 'UTF8')) as digest
+               from ", endpoint_with_backlog!(), "
+              where (d.created_at < e.former_urls_since and d.subject = e.owner and d.destination <> e.url) is true
+                and (pg_catalog.sha256(pg_catalog.convert_to(d.destination, 'UTF8')) = any (e.former_urls)) is not true
+              limit 100)
+         update postrider.webhook_endpoints e
+            set former_urls = e.former_urls || array(select u.digest from unknown u)
+          where e.id = $1::text::uuid and exists (select from unknown)"
+    });
+    note.bind(id).persistent(false).execute(transaction).await.map(drop)
 }
 
 /// Gives `url` to the first deliveries that follow the endpoint, and records the action. Returns how many follow in
@@ -139,22 +166,4 @@ pub(crate) async fn follows_endpoint(
                          where d.id = $1 and e.id = $2::uuid and ", follows!(), ")"
     });
     follows.bind(delivery.as_uuid()).bind(endpoint).fetch_one(connection).await
-}
-
-/// The URL for an attempt of a webhook that was claimed with another one than `url`, which its endpoint has. If the
-/// delivery follows the endpoint, its row gets that URL too.
-pub(crate) async fn current_destination(
-    connection: &mut PgConnection,
-    delivery: DeliveryId,
-    endpoint: &str,
-    url: &str,
-) -> Result<Option<String>, sqlx::Error> {
-    if follows_endpoint(connection, delivery, endpoint).await? {
-        queue::set_destination(connection, &[delivery.as_uuid()], url).await?;
-        return Ok(Some(url.to_owned()));
-    }
-
-    // A change may have rewritten the row since the claim.
-    let stored = sqlx::query_scalar("select d.destination from postrider.deliveries d where d.id = $1");
-    stored.bind(delivery.as_uuid()).fetch_optional(connection).await
 }

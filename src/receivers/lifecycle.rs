@@ -143,7 +143,9 @@ async fn change_endpoint<K: ReceiverKind>(
     let Receiver { id, channel, .. } = receiver;
     let old = endpoint_redirect::read_address(transaction, id).await?;
     let has_new_url = url.is_some_and(|url| url != old.url);
-    let redirects = change.redirect_waiting || (has_new_url && !change.keep_waiting);
+    // A new customer has no deliveries yet, and those of the former one keep their URL and their backoff.
+    let keeps_customer = K::customer(&change.settings).is_none_or(|customer| customer == old.customer);
+    let redirects = keeps_customer && (change.redirect_waiting || (has_new_url && !change.keep_waiting));
     if redirects {
         queue::make_redirected_due(transaction, channel, id, by).await?;
     }
@@ -152,7 +154,7 @@ async fn change_endpoint<K: ReceiverKind>(
     kind.update(transaction, receiver, url, &change.settings).await?;
     let new = endpoint_redirect::read_address(transaction, id).await?;
     if new.customer != old.customer {
-        endpoint_redirect::check_former_customer(transaction, id, &old.customer).await?;
+        endpoint_redirect::hand_over(transaction, id, &old.customer).await?;
     }
 
     let mut changed = Changed::default();

@@ -103,6 +103,13 @@ pub trait ReceiverKind: Receivers {
     /// One receiver with all its settings. It serializes to an object.
     type Details: Serialize + Send;
 
+    /// The customer that `settings` name, if receivers of this kind belong to one.
+    #[doc(hidden)]
+    fn customer(settings: &Self::Settings) -> Option<&str> {
+        let _ = settings;
+        None
+    }
+
     /// Finds out whether a new receiver would repeat an existing one. Returns the setting that shows it, and the
     /// consequence. The admin page then refuses it, because a browser may send a form twice. Scripts may mean it, so
     /// they get a warning.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use postrider_actors::internal::attempt_deadline;
-use postrider_actors::{Attempted, ChannelName, Lease, Outcome, QueueError, Reason, RunningAttempt, Transport};
+use postrider_actors::{Attempted, ChannelName, Lease, Outcome, Reason, RunningAttempt, Transport};
 use sqlx::PgConnection;
 use tokio::time::{Instant, timeout};
 
@@ -23,7 +23,6 @@ use crate::model::names;
 use crate::outbound::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use crate::outbound::{Destination, HeaderMap, HttpsClient, Reply, judge, pass_on_trace};
 use crate::queue::{Effect, Reads, defer_after_read_error};
-use crate::receivers::endpoint_redirect::current_destination;
 
 /// Enough to keep two cores busy with endpoints that take 100 ms. The largest messages must fit into 512 MiB.
 const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(384).unwrap();
@@ -156,11 +155,7 @@ impl WebhookTransport {
             Ok(None) => return Outcome::Cancelled { reason: Reason::ReceiverRemoved }.into(),
             Err(error) => return defer_after_read_error("the endpoint", Some(lease), &error).into(),
         };
-        let redirected = match self.read_redirected_url(lease, &target).await {
-            Ok(redirected) => redirected,
-            Err(error) => return defer_after_read_error("the delivery's URL", Some(lease), &error).into(),
-        };
-        let url = redirected.as_deref().unwrap_or(&lease.delivery.destination);
+        let url = target.redirected_url(&lease.delivery).unwrap_or(&lease.delivery.destination);
 
         if let Err(error) = self.starts.wait_for_processor().await {
             return defer_for_overload(error).into();
@@ -180,19 +175,6 @@ impl WebhookTransport {
         let max_backoff = running.map_or(Duration::MAX, RunningAttempt::longest_backoff);
         let effect = self.failures.effect_for_outcome(&self.targets, &target, lease, &outcome, hold_after, max_backoff);
         Attempted { outcome, effect }
-    }
-
-    /// The URL that replaces the lease's, if the endpoint has moved. Most attempts need no statement for this.
-    async fn read_redirected_url(&self, lease: &Lease, target: &TargetEndpoint) -> Result<Option<String>, QueueError> {
-        let url = &target.credentials.url;
-        if lease.delivery.destination == *url {
-            return Ok(None);
-        }
-        let delivery = &lease.delivery;
-        let reading = self.targets.reads.with_connection(async |connection| {
-            current_destination(connection, delivery.id, &delivery.owner, url).await
-        });
-        Box::pin(reading).await
     }
 }
 

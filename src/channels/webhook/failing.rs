@@ -1,4 +1,7 @@
 //! Notes since when an endpoint has been failing, and holds one that is gone or keeps failing.
+//!
+//! One effect also stores the new URL of a redirected delivery, because outcomes with different effects cannot share a
+//! transaction.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -11,7 +14,7 @@ use super::effect_batcher::EffectBatcher;
 use super::{EndpointCache, EndpointId, TargetEndpoint};
 use crate::model::names;
 use crate::model::receiver_signal::ReceiverSignal;
-use crate::queue::{Effect, HoldKind, Operator, hold_owners};
+use crate::queue::{Effect, HoldKind, Operator, UsedDestination, hold_owners, store_used_destinations};
 
 /// An endpoint is held only when a message has been tried for this long. One failure after a quiet week is not enough.
 const MIN_DELIVERY_AGE_FOR_HOLD: Duration = Duration::from_secs(3600);
@@ -24,16 +27,18 @@ const HOLD_BATCH_SIZE: usize = 100;
 
 /// The effects of outcomes on their endpoints.
 pub(crate) struct FailureTracker {
-    changes: EffectBatcher<HealthChange>,
+    changes: EffectBatcher<Change>,
     /// Apart from the changes, because a hold needs more locks and may have to wait for them.
     holds: EffectBatcher<HoldRequest>,
 }
 
-/// An endpoint begins to fail, or recovers.
+/// The writes that go with an outcome.
 #[derive(Clone)]
-struct HealthChange {
+struct Change {
     endpoint: EndpointId,
-    is_failing: bool,
+    /// Set if the endpoint begins to fail, or recovers.
+    is_failing: Option<bool>,
+    redirect: Option<UsedDestination>,
 }
 
 /// The outcome of a delivery asks for a hold of its endpoint.
@@ -48,9 +53,7 @@ struct HoldRequest {
 impl Default for FailureTracker {
     fn default() -> Self {
         Self {
-            changes: EffectBatcher::new(usize::MAX, |connection, changes| {
-                Box::pin(store_health_changes(connection, changes))
-            }),
+            changes: EffectBatcher::new(usize::MAX, |connection, changes| Box::pin(store_changes(connection, changes))),
             holds: EffectBatcher::new(HOLD_BATCH_SIZE, |connection, requests| {
                 Box::pin(hold_failing(connection, requests))
             }),
@@ -59,7 +62,7 @@ impl Default for FailureTracker {
 }
 
 impl FailureTracker {
-    /// The change that an outcome makes to the endpoint. There is none as long as its state stays the same.
+    /// The change that an outcome makes to the endpoint, and to the URL of its delivery. Most outcomes make none.
     pub(crate) fn effect_for_outcome(
         &self,
         targets: &EndpointCache,
@@ -71,14 +74,24 @@ impl FailureTracker {
     ) -> Option<Effect> {
         let id = target.credentials.id;
         let failing_for = target.failing_for.map(|seconds| Duration::from_secs(seconds.unsigned_abs()));
+        let change = |is_failing: Option<bool>| {
+            let redirect = target.redirected_url(&lease.delivery).map(|url| UsedDestination {
+                delivery: lease.delivery.id,
+                claimed: lease.delivery.destination.clone(),
+                used: url.to_owned(),
+            });
+            let is_needed = is_failing.is_some() || redirect.is_some();
+            is_needed.then(|| self.changes.add(Change { endpoint: id, is_failing, redirect }))
+        };
+
         let was_sent = true;
         match ReceiverSignal::from_outcome(outcome, was_sent) {
             // A recovery must not be lost, or a later failure would seem to have lasted since this one.
             ReceiverSignal::Accepted if failing_for.is_some() => {
                 targets.invalidate(id);
-                return Some(self.changes.add(HealthChange { endpoint: id, is_failing: false }));
+                return change(Some(false));
             }
-            ReceiverSignal::Accepted | ReceiverSignal::NotContacted => return None,
+            ReceiverSignal::Accepted | ReceiverSignal::NotContacted => return change(None),
             _ => {}
         }
 
@@ -102,8 +115,7 @@ impl FailureTracker {
             {
                 Some(self.holds.add(HoldRequest { endpoint: id, delivery, only_if_blocked: true }))
             }
-            _ if begins_to_fail => Some(self.changes.add(HealthChange { endpoint: id, is_failing: true })),
-            _ => None,
+            _ => change(begins_to_fail.then_some(true)),
         }
     }
 }
@@ -120,9 +132,15 @@ fn may_be_last_attempt(targets: &EndpointCache, lease: &Lease, outcome: &Outcome
 }
 
 /// The last change of each endpoint counts.
-async fn store_health_changes(connection: &mut PgConnection, changes: Vec<HealthChange>) -> Result<(), sqlx::Error> {
+async fn store_changes(connection: &mut PgConnection, changes: Vec<Change>) -> Result<(), sqlx::Error> {
     let is_failing: HashMap<uuid::Uuid, bool> =
-        changes.iter().map(|change| (change.endpoint.0, change.is_failing)).collect();
+        changes.iter().filter_map(|change| Some((change.endpoint.0, change.is_failing?))).collect();
+    let redirects: Vec<UsedDestination> = changes.into_iter().filter_map(|change| change.redirect).collect();
+    store_used_destinations(connection, &redirects).await?;
+    if is_failing.is_empty() {
+        return Ok(());
+    }
+
     let (failing, recovered) = is_failing.keys().partition(|id| is_failing[id]);
     mark_recovered(connection, recovered).await?;
     mark_failing(connection, failing).await

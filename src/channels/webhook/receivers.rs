@@ -109,6 +109,10 @@ impl ReceiverKind for Endpoints {
     type Settings = EndpointSettings;
     type Details = EndpointDetails;
 
+    fn customer(settings: &EndpointSettings) -> Option<&str> {
+        settings.customer.as_deref()
+    }
+
     async fn duplicate(
         &self,
         connection: &mut PgConnection,

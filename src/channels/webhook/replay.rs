@@ -76,8 +76,8 @@ impl Replay {
     /// Sends the messages again, records the action, and returns how many there are. They go to the endpoint's current
     /// URL, and so do the messages of the period that are still pending.
     ///
-    /// This includes the messages of the endpoint's former customers, which keep their URL. For a customer's request,
-    /// use [`Customer::replay`](crate::Customer::replay).
+    /// This includes the messages of the endpoint's former customers, which keep their URL, unless the present customer
+    /// has or had it. For a customer's request, use [`Customer::replay`](crate::Customer::replay).
     ///
     /// # Errors
     /// The database failed. Some may have been sent again.

@@ -9,14 +9,16 @@ use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use aws_lc_rs::digest::{SHA256, digest};
 use postrider_actors::internal::wait_locally;
-use postrider_actors::{Lease, QueueError};
+use postrider_actors::{Delivery, Lease, QueueError};
 use sqlx::PgConnection;
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
 use super::EndpointId;
 use super::credentials::{Credentials, credential_columns};
+use crate::keys::hex;
 use crate::model::mutex::IgnorePoison;
 use crate::queue::{Reads, read_timeout_error};
 
@@ -29,7 +31,9 @@ macro_rules! select_targets_sql {
         concat!(
             "select ",
             credential_columns!(),
-            ", e.customer_url,
+            ", e.customer_url, e.owner as customer,
+                    array(select pg_catalog.encode(r.digest, 'hex')
+                            from pg_catalog.unnest(e.redirected_urls) r (digest)) as redirected_urls,
                     pg_catalog.date_part('epoch', pg_catalog.statement_timestamp())::bigint as now,
                     pg_catalog.date_part('epoch', pg_catalog.statement_timestamp() - e.failing_since)::bigint
                         as failing_for
@@ -61,9 +65,21 @@ pub(crate) struct TargetEndpoint {
     pub(super) failing_for: Option<i64>,
     /// The last URL that a customer's token set.
     customer_url: Option<String>,
+    customer: String,
+    /// The SHA-256, in hex, of each earlier URL whose deliveries follow the endpoint.
+    redirected_urls: Vec<String>,
 }
 
 impl TargetEndpoint {
+    /// The endpoint's URL, if `delivery` has an earlier one and follows it. This is the rule of `follows!` in
+    /// `receivers/endpoint_redirect.rs`, without a statement for each attempt.
+    pub(super) fn redirected_url(&self, delivery: &Delivery) -> Option<&str> {
+        let follows = delivery.destination != self.credentials.url
+            && delivery.subject.as_ref() == Some(&self.customer)
+            && self.redirected_urls.contains(&hex(digest(&SHA256, delivery.destination.as_bytes()).as_ref()));
+        follows.then_some(self.credentials.url.as_str())
+    }
+
     /// Whether an operator is known to have chosen `url`. Once a customer has set a URL, that holds only for a later
     /// one.
     pub(super) fn is_operator_url(&self, url: &str) -> bool {
@@ -205,8 +221,14 @@ mod tests {
         let trusted = |customer_url: Option<&str>, current: &str| {
             let (id, url, sealed) = (EndpointId(uuid::Uuid::nil()), current.to_owned(), Default::default());
             let credentials = Credentials { id, url, generation: 1, rotations: 0, header_names: Vec::new(), sealed };
-            let target =
-                TargetEndpoint { credentials, now: 0, failing_for: None, customer_url: customer_url.map(Into::into) };
+            let target = TargetEndpoint {
+                credentials,
+                now: 0,
+                failing_for: None,
+                customer_url: customer_url.map(Into::into),
+                customer: "acme".to_owned(),
+                redirected_urls: Vec::new(),
+            };
             ["first", "second", "third"].map(|url| target.is_operator_url(url))
         };
         assert_eq!(trusted(None, "third"), [true, true, true]);

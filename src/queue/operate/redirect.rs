@@ -1,6 +1,6 @@
 //! Gives an owner's unfinished deliveries another destination.
 
-use postrider_actors::ChannelName;
+use postrider_actors::{ChannelName, DeliveryId};
 use serde_json::json;
 use sqlx::PgConnection;
 use uuid::Uuid;
@@ -60,6 +60,40 @@ pub(crate) async fn set_destination(
                    for no key update skip locked))",
     );
     set.bind(ids).bind(destination).persistent(false).execute(connection).await.map(drop)
+}
+
+/// An attempt went to another destination than the one that its delivery was claimed with.
+#[derive(Clone)]
+pub(crate) struct UsedDestination {
+    pub(crate) delivery: DeliveryId,
+    pub(crate) claimed: String,
+    pub(crate) used: String,
+}
+
+/// Stores where attempts went. Call it in the effect of their outcomes. It changes only the deliveries whose outcomes
+/// this transaction has written, so it waits for no lock. A destination that has changed since the claim stays.
+pub(crate) async fn store_used_destinations(
+    transaction: &mut PgConnection,
+    attempts: &[UsedDestination],
+) -> Result<(), sqlx::Error> {
+    if attempts.is_empty() {
+        return Ok(());
+    }
+
+    let store = sqlx::query(
+        "update postrider.deliveries d set destination = a.used
+           from unnest($1::uuid[], $2::text[], $3::text[]) as a (id, claimed, used)
+          -- Planner hint: with `=`, a plan from the time of a small table could read all rows.
+          where d.id = any (array[a.id])
+            and (d.destination = a.claimed and d.xmin = pg_catalog.pg_current_xact_id()::xid) is true",
+    );
+    store
+        .bind(Vec::from_iter(attempts.iter().map(|attempt| attempt.delivery.as_uuid())))
+        .bind(Vec::from_iter(attempts.iter().map(|attempt| attempt.claimed.as_str())))
+        .bind(Vec::from_iter(attempts.iter().map(|attempt| attempt.used.as_str())))
+        .execute(transaction)
+        .await
+        .map(drop)
 }
 
 /// Gives pending deliveries the current destination of their receiver, because an operator sends them again. The later

@@ -6,13 +6,14 @@ use uuid::Uuid;
 
 use crate::model::diagnosis::URGENT_MAIL_CHANNEL;
 use crate::queue::operate::redirect::refresh_destinations;
+use crate::queue::operate::retry_risk::find_handed_over;
 use crate::queue::operate::single::Operator;
 use crate::queue::restore::lock_mail_hold;
-use crate::queue::restore::mail::{is_set_aside, shift};
+use crate::queue::restore::mail::{is_set_aside, own_due_at, shift};
 
 /// Makes those of `ids` pending and due that are failed, or cancelled and unordered, and returns them. Skips deliveries
 /// that were erased or that another session has locked, and those whose status has changed since `selected_at`.
-/// Each goes to the current destination of its receiver.
+/// Each goes to the current destination of its receiver. One that would reach another customer is skipped too.
 ///
 /// With `selected_at`, this is a retry of many, whose operator has not looked at each. So a delivery keeps the rest of
 /// its delay if it was cancelled before its first attempt, and its own maximum age if that had not passed by then.
@@ -27,6 +28,9 @@ pub(super) async fn retry_by_ids(
     selected_at: Option<DateTime<Utc>>,
     by: &Operator,
 ) -> Result<Vec<Uuid>, sqlx::Error> {
+    let handed_over = find_handed_over(connection, ids).await?;
+    let ids: Vec<Uuid> = ids.iter().copied().filter(|id| !handed_over.contains(id)).collect();
+
     let restored_at = lock_mail_hold(connection).await?;
     let retried: Vec<Uuid> = sqlx::query_scalar(concat! {
         "with chosen as materialized (
@@ -34,7 +38,7 @@ pub(super) async fn retry_by_ids(
                     greatest(pg_catalog.statement_timestamp(),
                              case when $2::timestamptz is not null and d.status = 'cancelled' and d.attempt = 0
                                        and d.history is null
-                                  then case when ", is_set_aside!(), " then d.due_at - ", shift!(), " else d.due_at end end) as due_at,
+                                  then ", own_due_at!(), " end) as due_at,
                     -- The rows of a template do not show where they were recorded, but they ended before the hold.
                     case when $3::timestamptz is not null and d.channel = $4
                               and (d.recorded_in is distinct from d.tableoid or d.status_since < $3 or ", is_set_aside!(), ")

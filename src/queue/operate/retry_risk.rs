@@ -5,8 +5,12 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use postrider_actors::Status;
+use sqlx::{AssertSqlSafe, PgConnection};
+use uuid::Uuid;
 
-use crate::model::retry_risks::{FIND_REPLACED_SQL, IS_BOUNCE_SQL, MAY_BE_REPLACED_SQL};
+use crate::model::retry_risks::{
+    FIND_HANDED_OVER_SQL, FIND_REPLACED_SQL, HAS_CUSTOMER_SQL, IS_BOUNCE_SQL, MAY_BE_REPLACED_SQL,
+};
 use crate::queue::operate::bulk_action::BulkAction;
 use crate::queue::operate::plan::{BulkPlanner, Rule};
 use crate::queue::sql::was_cancelled_by_postrider;
@@ -24,6 +28,13 @@ const CANCELLED_WITH_ORDERING_KEY: Rule = Rule {
     why: "They have lost their place in the order.",
     condition: "d.status = 'cancelled' and d.ordering_key is not null",
     check: None,
+};
+const FORMER_CUSTOMER: Rule = Rule {
+    name: "former_customer",
+    title: "Of a former customer",
+    why: "Their endpoint belongs to another customer now, who would get them.",
+    condition: HAS_CUSTOMER_SQL,
+    check: Some(FIND_HANDED_OVER_SQL),
 };
 const REPLACED: Rule = Rule {
     name: "replaced",
@@ -106,9 +117,26 @@ impl BulkPlanner {
         Self {
             action: BulkAction::Retry,
             statuses,
-            exclusion_rules: [ERASED, CANCELLED_WITH_ORDERING_KEY].into_iter().chain(risk_rules(false)).collect(),
+            exclusion_rules: [ERASED, CANCELLED_WITH_ORDERING_KEY, FORMER_CUSTOMER]
+                .into_iter()
+                .chain(risk_rules(false))
+                .collect(),
             warning_rules: risk_rules(true).collect(),
             time_budget,
         }
     }
+}
+
+/// Those of `ids` that no retry may send, because another customer would get them.
+pub(super) async fn find_handed_over(connection: &mut PgConnection, ids: &[Uuid]) -> Result<Vec<Uuid>, sqlx::Error> {
+    // Two statements, so that a role that may use only the queue can retry the deliveries of other channels.
+    // Planner hint: `is true` hides a condition from the indexes, so that rows are looked up by id.
+    let find =
+        format!("select d.id from postrider.deliveries d where d.id = any ($1) and ({HAS_CUSTOMER_SQL}) is true");
+    let find = sqlx::query_scalar(AssertSqlSafe(find)).bind(ids).persistent(false);
+    let candidates: Vec<Uuid> = find.fetch_all(&mut *connection).await?;
+    if candidates.is_empty() {
+        return Ok(candidates);
+    }
+    sqlx::query_scalar(FIND_HANDED_OVER_SQL).bind(candidates).persistent(false).fetch_all(connection).await
 }

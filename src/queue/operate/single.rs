@@ -9,6 +9,7 @@ use uuid::Uuid;
 use crate::queue::operate::action_log::{BatchedAction, add_receiver_names, log_action};
 use crate::queue::operate::bulk_action::BulkAction;
 use crate::queue::operate::retry::retry_by_ids;
+use crate::queue::operate::retry_risk::find_handed_over;
 use crate::queue::ordering::cancel::{SuccessorAges, cancel_without_unblocking, unblock_after_cancel};
 use crate::queue::owners::probes::make_next_probe;
 
@@ -92,6 +93,7 @@ pub enum OperateError {
 enum Operation {
     Retry,
     RetryErased,
+    RetryHandedOver,
     Cancel,
 }
 
@@ -100,12 +102,13 @@ impl Operation {
         match self {
             Self::Retry => "retried",
             Self::RetryErased => "retried after its erasure",
+            Self::RetryHandedOver => "retried for another customer",
             Self::Cancel => "cancelled",
         }
     }
 
     fn parse(participle: &str) -> Option<Self> {
-        [Self::Retry, Self::RetryErased, Self::Cancel]
+        [Self::Retry, Self::RetryErased, Self::RetryHandedOver, Self::Cancel]
             .into_iter()
             .find(|operation| operation.participle() == participle)
     }
@@ -116,6 +119,9 @@ fn refusal_message(status: Status, ordered: bool, wish: &str) -> String {
     match status {
         _ if operation == Some(Operation::RetryErased) => {
             "cannot be retried, because its sealed content was erased: record it again".to_owned()
+        }
+        _ if operation == Some(Operation::RetryHandedOver) => {
+            "cannot be retried, because its endpoint belongs to another customer now: record it again".to_owned()
         }
         Status::Cancelled if operation == Some(Operation::Cancel) => format!("is already {status}"),
         Status::Succeeded | Status::Failed => format!("has {status}, so it cannot be {wish}"),
@@ -144,14 +150,20 @@ pub(super) async fn lock_delivery(
 /// This takes anybody's delivery. For a customer's request, use [`Customer::resend`](crate::Customer::resend).
 ///
 /// # Errors
-/// There is no such delivery, its status does not allow a retry, its content was erased, or the database failed.
+/// There is no such delivery, its status does not allow a retry, its content was erased, another customer would get it,
+/// or the database failed.
 pub async fn retry(connection: &mut PgConnection, id: DeliveryId, by: &Operator) -> Result<(), OperateError> {
     let mut transaction = Connection::begin(connection).await?;
     let (status, ordered) = lock_delivery(&mut transaction, id).await?;
     if retry_by_ids(&mut transaction, &[id.as_uuid()], None, by).await?.is_empty() {
         // The row is locked, so nothing else keeps a delivery of a fitting status from its retry.
-        let operation =
-            if BulkAction::Retry.allows(status, ordered) { Operation::RetryErased } else { Operation::Retry };
+        let operation = if !BulkAction::Retry.allows(status, ordered) {
+            Operation::Retry
+        } else if find_handed_over(&mut transaction, &[id.as_uuid()]).await?.is_empty() {
+            Operation::RetryErased
+        } else {
+            Operation::RetryHandedOver
+        };
         return Err(OperateError::NotAllowed { id, status, ordered, wish: operation.participle() });
     }
     make_next_probe(&mut transaction, id).await?;

@@ -135,8 +135,8 @@ struct PlanPart {
 
 #[derive(Serialize, ToSchema)]
 struct PlanRemark {
-    /// `replaced`, `ended`, `expired`, `bounced`, `erased`, `out_of_order`, `status`, `large_mail`, `sealed` or
-    /// `ordered`.
+    /// `replaced`, `ended`, `expired`, `bounced`, `erased`, `out_of_order`, `former_customer`, `status`,
+    /// `large_mail`, `sealed` or `ordered`.
     reason: &'static str,
     deliveries: usize,
     /// The reason in words.

@@ -131,3 +131,46 @@ async fn a_new_url_gets_the_waiting_messages_but_not_one_whose_caller_chose_a_ur
     acme.send(&format!("{change}?redirect_waiting=true"), json!({})).await.is(200);
     assert_eq!(site.sql(states).await, "new failed t, new pending t, new pending f, own pending t");
 }
+
+#[tokio::test]
+async fn no_retry_sends_a_message_to_a_url_of_its_endpoints_new_customer() {
+    let site = ApiServer::new().await;
+    let serve = site.serve_idle(&[]).await;
+    let token = site.token(&["backend"]).await;
+    let api = Client { serve: &serve, token: &token };
+    let id = api.add("/endpoints", json!({ "customer": "acme", "url": OLD })).await;
+    let former = site.send("acme").await;
+    site.run(&["deliveries", "cancel", &former]).await.ok();
+    let change = format!("PATCH /endpoints/{id}");
+    api.send(&change, json!({ "customer": "globex" })).await.is(200);
+
+    // The first URL stays the new customer's after a move.
+    for url in [OLD, NEW] {
+        api.send(&change, json!({ "url": url })).await.is(200);
+        let own = site.send("globex").await;
+        site.run(&["deliveries", "cancel", &own]).await.ok();
+
+        let all = ["deliveries", "retry", "--channel", "webhook", "--status", "cancelled", "--yes"];
+        let retried = site.run(&all).await;
+        assert!(retried.stderr.contains("Of a former customer: 1"), "{retried:?}");
+        assert_eq!(retried.ok(), "retried 1 delivery\n");
+
+        site.run(&["deliveries", "retry", &former]).await.failed(5, &["another customer"]);
+        api.ask(&format!("POST /deliveries/{former}/retry")).await.refused(409, "another customer");
+        site.run(&["webhooks", "replay", &id, "--since", "1h", "--cancelled"]).await.ok();
+        assert_eq!(site.sql("select id from postrider.deliveries where status = 'cancelled'").await, former);
+    }
+}
+
+#[tokio::test]
+async fn a_new_customer_with_a_new_url_ends_no_backoff_of_the_former_one() {
+    let site = ApiServer::new().await;
+    let serve = site.serve_idle(&[]).await;
+    let token = site.token(&["backend"]).await;
+    let api = Client { serve: &serve, token: &token };
+    let id = api.add("/endpoints", json!({ "customer": "acme", "url": OLD })).await;
+    site.sql(&format!("{AWAIT_RETRY} '{}'", site.send("acme").await)).await;
+
+    api.send(&format!("PATCH /endpoints/{id}"), json!({ "customer": "globex", "url": NEW })).await.is(200);
+    assert_eq!(site.sql("select destination from postrider.deliveries where due_at > now()").await, OLD);
+}

@@ -354,6 +354,22 @@ async fn a_replay_works_although_a_delay_is_beyond_a_lowered_maximum_age() {
     assert_eq!(pending, expected, "each message's number, whether it is a copy, and whether it is delayed");
 }
 
+#[tokio::test]
+async fn a_replay_keeps_a_delay_that_is_longer_than_the_maximum_age() {
+    let site = WebhookFixture::new(accepted()).await;
+    let id = with_history(&site, &["--ordered"]).await;
+    // A delay that is too long from the start takes no place in the order, so a replay would not replace its message.
+    let lower = "select postrider.send_webhook('acme', 'invoice.paid', '5', delay => '20 hours');
+                 update postrider.channels set max_age = '1 hour' where name = 'webhook'";
+    site.database.execute(lower).await;
+    site.webhooks(&["replay", &id, "--since", "1h", "--accepted"]).await.ok();
+
+    let delays =
+        "select array_agg(concat_ws(' ', status, round(extract(epoch from due_at - now()) / 3600)) order by id)
+                    from postrider.deliveries where payload -> 'data' = '5'";
+    assert_eq!(site.database.scalar::<Vec<String>>(delays).await, ["cancelled 20", "pending 20"]);
+}
+
 /// The trigger of the manual.
 #[tokio::test]
 async fn a_trigger_sends_what_a_service_changes() {

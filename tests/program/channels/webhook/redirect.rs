@@ -99,3 +99,21 @@ async fn a_change_locks_only_a_part_of_a_large_backlog_and_says_that_all_of_it_f
     site.database.execute("delete from postrider.deliveries where destination like '%/new'").await;
     assert_eq!(site.paths_when_sent().await, ["new", "new"]);
 }
+
+#[tokio::test]
+async fn a_redirect_moves_a_message_whose_url_changed_before_endpoints_noted_their_urls() {
+    let site = WebhookFixture::new(accepted()).await;
+    let id = site.add("acme", &[]).await;
+    site.database.execute(&format!("{RECORD} from generate_series(1, 2)")).await;
+    site.move_to(&id, "new", &["--keep-waiting"]).await;
+    let upgrade = "update postrider.webhook_endpoints set former_urls = default, former_urls_since = default";
+    site.database.execute(upgrade).await;
+
+    // The change rewrites one of them, and the other follows at its attempt.
+    let mut connection = site.database.connect().await;
+    let mut other = connection.begin().await.unwrap();
+    sqlx::query("select from postrider.deliveries limit 1 for update").execute(&mut *other).await.unwrap();
+    site.webhooks(&[&["set", &id, "--redirect-waiting"][..], &LOOPBACK].concat()).await.ok();
+    other.commit().await.unwrap();
+    assert_eq!(site.paths_when_sent().await, ["new", "new"]);
+}

@@ -57,6 +57,29 @@ async fn a_lone_webhook_needs_no_read_of_its_own_and_sees_the_rotation_before_it
 }
 
 #[tokio::test]
+async fn a_backlog_with_another_url_than_its_endpoint_needs_no_statement_for_each_message() {
+    const MESSAGES: usize = 40;
+    let site = WebhookFixture::new(accepted()).await;
+    site.add("acme", &[]).await;
+    let backlog = format!(
+        "select postrider.send_webhook('acme', 'invoice.paid', '1') from generate_series(1, {MESSAGES});
+         update postrider.webhook_endpoints set url = url || '/new'"
+    );
+    site.database.execute(&backlog).await;
+    on_read(&site, "1", "1").await;
+    let count_other_reads = "
+        create or replace view postrider.webhook_endpoints as
+        select * from postrider.endpoints
+         where current_query() like '%as failing_for%' or current_query() not like '%redirected_urls%'
+            or nextval('public.elsewhere') > 0";
+    site.database.execute(count_other_reads).await;
+
+    let _serve = site.serve().await;
+    eventually(TIMEOUT, "all arrive", async || site.messages().len() >= MESSAGES).await;
+    assert_eq!(count(&site, "elsewhere").await, 0, "only the shared read of endpoints asks for their redirects");
+}
+
+#[tokio::test]
 async fn webhooks_are_sent_although_the_claim_cannot_read_their_endpoint() {
     let site = WebhookFixture::new(accepted()).await;
     site.add("acme", &[]).await;
