@@ -88,8 +88,8 @@ pub(super) async fn require_known_key(connection: &mut PgConnection, key: &Webho
     }
     Err(ReceiverError::refused_with_hint(
         "the endpoints' secrets come from another webhook key, so this key would give wrong ones",
-        "use the --webhook-key that `serve` had before; if it is lost, pass --new-key to `postrider webhooks secret`, \
-         or in Rust call webhook::confirm_key",
+        "use the --webhook-key that `serve` had before; if it is lost, run \
+         `postrider webhooks secret CUSTOMER --webhook-key NEW --new-key`, or in Rust call webhook::confirm_key",
     ))
 }
 

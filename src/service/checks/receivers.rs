@@ -89,7 +89,8 @@ pub(super) fn judge_webhook_key(check: &WebhookKeyCheck) -> Option<CheckResult> 
     const CHECK_NAME: &str = "webhook key";
     const FIX_HINT: &str = "add the --webhook-key that `serve` has or had; remove an old key only after \
                         `postrider webhooks reseal --webhook-key NEW --webhook-key OLD`; if the old key is lost, \
-                        pass --new-key to `postrider webhooks secret`, or in Rust call webhook::confirm_key";
+                        run `postrider webhooks secret CUSTOMER --webhook-key NEW --new-key`, or in Rust \
+                        call webhook::confirm_key";
 
     // `derived` counts the endpoints whose secret is derived from a key, and so changes with it without any error.
     let &WebhookKeyCheck { undecryptable, derived, lacks_previous_key, is_unknown, .. } = check;
