@@ -1,11 +1,10 @@
 //! Finds out whether a webhook key is the one that the endpoints depend on.
 
 use sqlx::PgConnection;
-use sqlx::types::Json;
 
 use super::WebhookKey;
 use super::credentials::{Credentials, credential_columns, secrets_label};
-use super::known_keys::KnownKeys;
+use super::known_keys::{KnownKeys, keys_of_last_start};
 
 /// The most endpoints that are read. The oldest are the most likely to need an old key.
 const MAX_SAMPLED_ENDPOINTS: i64 = 500;
@@ -25,9 +24,7 @@ pub(crate) struct WebhookKeyCheck {
 impl WebhookKeyCheck {
     pub(crate) async fn read(connection: &mut PgConnection, key: &WebhookKey) -> Result<Self, sqlx::Error> {
         let given = key.shared_setting();
-        let last =
-            sqlx::query_scalar("select coalesce(c.last_settings -> $1::text, '[]') from postrider.compatibility c");
-        let Json(last): Json<Vec<String>> = last.bind(&given.flag).fetch_one(&mut *connection).await?;
+        let last = keys_of_last_start(connection, key).await?;
         let known = KnownKeys::read(connection, key).await?;
 
         let oldest = concat!(

@@ -93,6 +93,34 @@ pub(super) async fn require_known_key(connection: &mut PgConnection, key: &Webho
     ))
 }
 
+/// The fingerprints of the keys that the last start had, in any release.
+pub(super) async fn keys_of_last_start(
+    connection: &mut PgConnection,
+    key: &WebhookKey,
+) -> Result<Vec<String>, sqlx::Error> {
+    let last = sqlx::query_scalar("select coalesce(c.last_settings -> $1::text, '[]') from postrider.compatibility c");
+    let Json(last) = last.bind(key.shared_setting().flag).fetch_one(connection).await?;
+    Ok(last)
+}
+
+/// Refuses a part of the keys of a rotation. If 0.11.0 began it, the new key counts as known, although the secrets still
+/// come from the old one.
+pub(super) async fn require_whole_rotation(
+    connection: &mut PgConnection,
+    key: &WebhookKey,
+) -> Result<(), ReceiverError> {
+    let last = keys_of_last_start(connection, key).await?;
+    let given = key.shared_setting().values;
+    if last.len() < 2 || last.iter().all(|name| given.contains(name)) {
+        return Ok(());
+    }
+
+    Err(ReceiverError::refused_with_hint(
+        "the last start had a further webhook key, and the endpoints' secrets may come from that one",
+        "pass each --webhook-key that `serve` has",
+    ))
+}
+
 /// Also accepts a key that the running replicas sign with, as `dev` does with a key of its own.
 pub(super) async fn require_known_or_used_key(
     connection: &mut PgConnection,

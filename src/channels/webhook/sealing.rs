@@ -8,7 +8,7 @@ use sqlx::{Connection, PgConnection};
 
 use super::credentials::{Credentials, credential_columns, headers_label, secrets_label};
 use super::headers::Headers;
-use super::known_keys::{confirm_key, require_known_key, require_known_or_used_key};
+use super::known_keys::{confirm_key, require_known_key, require_known_or_used_key, require_whole_rotation};
 use super::{EndpointId, EndpointSecret, EndpointSettings, Endpoints, WebhookKey};
 use crate::queue::{Operator, log_action, replicas};
 use crate::receivers::{ReceiverError, ReceiverKind};
@@ -80,6 +80,7 @@ pub async fn reseal(connection: &mut PgConnection, key: &WebhookKey, by: &Operat
     check_sealing_key(connection, Some(key)).await?;
     // The secrets of a wrong old key would be stored for good. Running replicas vouch only for the new key.
     require_known_key(connection, key).await?;
+    require_whole_rotation(connection, key).await?;
 
     let all = sqlx::query_scalar("select e.id from postrider.webhook_endpoints e order by e.id");
     let ids: Vec<EndpointId> = all.fetch_all(&mut *connection).await?;

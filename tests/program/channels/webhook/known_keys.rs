@@ -142,3 +142,17 @@ async fn a_rotation_that_the_last_release_made_keeps_every_secret() {
     assert_eq!(site.webhooks(&["secret", "acme", "--webhook-key", &site.key, "--new-key"]).await.ok(), shown);
     assert!(!site.serve().await.terminate().await.contains(REFUSED));
 }
+
+#[tokio::test]
+async fn a_rotation_that_the_last_release_began_is_resealed_only_with_both_keys() {
+    let (site, old) = with_another_key().await;
+    site.serve_with("webhook=100ms..1s", &["--webhook-key", &old]).await.terminate().await;
+    site.database
+        .execute("update postrider.compatibility set last_settings = last_settings - 'known webhook keys'")
+        .await;
+
+    let reseal = async |more: &[&str]| site.webhooks(&[&["reseal", "--webhook-key", &site.key], more].concat()).await;
+    reseal(&[]).await.failed(2, &["a further webhook key"]);
+    reseal(&["--webhook-key", &secret(&site.scratch, "other.key")]).await.failed(2, &["a further webhook key"]);
+    reseal(&["--webhook-key", &old]).await.ok();
+}
