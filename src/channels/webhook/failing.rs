@@ -48,6 +48,7 @@ struct HoldRequest {
     delivery: DeliveryId,
     /// Hold the endpoint only if the delivery now blocks its ordering key.
     only_if_blocked: bool,
+    redirect: Option<UsedDestination>,
 }
 
 impl Default for FailureTracker {
@@ -74,14 +75,19 @@ impl FailureTracker {
     ) -> Option<Effect> {
         let id = target.credentials.id;
         let failing_for = target.failing_for.map(|seconds| Duration::from_secs(seconds.unsigned_abs()));
+        let delivery = lease.delivery.id;
+        let redirect = || {
+            let claimed = &lease.delivery.destination;
+            let used = target.redirected_url(&lease.delivery)?;
+            Some(UsedDestination { delivery, claimed: claimed.clone(), used: used.to_owned() })
+        };
         let change = |is_failing: Option<bool>| {
-            let redirect = target.redirected_url(&lease.delivery).map(|url| UsedDestination {
-                delivery: lease.delivery.id,
-                claimed: lease.delivery.destination.clone(),
-                used: url.to_owned(),
-            });
+            let redirect = redirect();
             let is_needed = is_failing.is_some() || redirect.is_some();
             is_needed.then(|| self.changes.add(Change { endpoint: id, is_failing, redirect }))
+        };
+        let hold = |only_if_blocked| {
+            Some(self.holds.add(HoldRequest { endpoint: id, delivery, only_if_blocked, redirect: redirect() }))
         };
 
         let was_sent = true;
@@ -103,17 +109,14 @@ impl FailureTracker {
 
         let is_dead =
             |threshold| failing_for >= Some(threshold) && lease.age >= MIN_DELIVERY_AGE_FOR_HOLD.min(threshold / 2);
-        let delivery = lease.delivery.id;
         match hold_after {
-            Some(threshold) if is_gone || is_dead(threshold) => {
-                Some(self.holds.add(HoldRequest { endpoint: id, delivery, only_if_blocked: false }))
-            }
+            Some(threshold) if is_gone || is_dead(threshold) => hold(false),
             // An ordered delivery that fails for good blocks the later ones of its key.
             Some(_)
                 if lease.delivery.ordering_key.is_some()
                     && may_be_last_attempt(targets, lease, outcome, max_backoff) =>
             {
-                Some(self.holds.add(HoldRequest { endpoint: id, delivery, only_if_blocked: true }))
+                hold(true)
             }
             _ => change(begins_to_fail.then_some(true)),
         }
@@ -218,6 +221,8 @@ async fn endpoints_to_hold(
 /// That webhook leaves out the URL's query, which can be a secret.
 async fn hold_failing(connection: &mut PgConnection, requests: Vec<HoldRequest>) -> Result<(), sqlx::Error> {
     let requests = retain_if_outcome_was_written(connection, requests).await?;
+    let redirects: Vec<UsedDestination> = requests.iter().filter_map(|request| request.redirect.clone()).collect();
+    store_used_destinations(connection, &redirects).await?;
     let failing = requests.iter().map(|request| request.endpoint.0).collect();
     mark_failing(connection, failing).await?;
 

@@ -7,7 +7,7 @@ use postrider::receivers::{self, Change};
 use serde_json::json;
 use sqlx::Connection;
 
-use crate::channels::webhook::{LOOPBACK, WebhookFixture, accepted};
+use crate::channels::webhook::{LOOPBACK, Step, WebhookFixture, accepted, empty_answer};
 use support::eventually;
 use support::program::TIMEOUT;
 
@@ -116,4 +116,21 @@ async fn a_redirect_moves_a_message_whose_url_changed_before_endpoints_noted_the
     site.webhooks(&[&["set", &id, "--redirect-waiting"][..], &LOOPBACK].concat()).await.ok();
     other.commit().await.unwrap();
     assert_eq!(site.paths_when_sent().await, ["new", "new"]);
+}
+
+#[tokio::test]
+async fn a_late_message_that_the_new_url_refuses_for_good_shows_that_url() {
+    let site = WebhookFixture::new(vec![Step::Send(empty_answer("410 Gone"))]).await;
+    let id = site.add("acme", &[]).await;
+    let mut connection = site.database.connect().await;
+    let mut host = connection.begin().await.unwrap();
+    sqlx::query(RECORD).execute(&mut *host).await.unwrap();
+    site.move_to(&id, "new", &[]).await;
+    host.commit().await.unwrap();
+
+    let _serve = site.serve().await;
+    let is_held = "select exists (select from postrider.delivery_holds)";
+    eventually(TIMEOUT, "the endpoint is held", async || site.database.scalar::<bool>(is_held).await).await;
+    let url: String = site.database.scalar("select destination from postrider.deliveries where subject = 'acme'").await;
+    assert_eq!(url, site.url("new"));
 }
