@@ -70,7 +70,8 @@ pub(super) async fn hand_over(transaction: &mut PgConnection, id: &str, former: 
     if waits.bind(id).bind(former).persistent(false).fetch_one(&mut *transaction).await? {
         return Err(ReceiverError::refused_with_hint(
             "the endpoint has pending or failed deliveries of its present customer, and the new one would get them",
-            "let them be sent or cancel them first, or change the URL together with the customer",
+            "let them be sent first, or cancel them, which no retry can undo after the change; or change the URL \
+             together with the customer",
         ));
     }
 

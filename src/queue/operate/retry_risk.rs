@@ -32,7 +32,7 @@ const CANCELLED_WITH_ORDERING_KEY: Rule = Rule {
 const FORMER_CUSTOMER: Rule = Rule {
     name: "former_customer",
     title: "Of a former customer",
-    why: "Their endpoint belongs to another customer now, who would get them.",
+    why: "Their endpoint has another customer than their subject, who would get them.",
     condition: HAS_CUSTOMER_SQL,
     check: Some(FIND_HANDED_OVER_SQL),
 };

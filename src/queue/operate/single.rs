@@ -121,7 +121,7 @@ fn refusal_message(status: Status, ordered: bool, wish: &str) -> String {
             "cannot be retried, because its sealed content was erased: record it again".to_owned()
         }
         _ if operation == Some(Operation::RetryHandedOver) => {
-            "cannot be retried, because its endpoint belongs to another customer now: record it again".to_owned()
+            "cannot be retried, because its endpoint has another customer than its subject: record it again".to_owned()
         }
         Status::Cancelled if operation == Some(Operation::Cancel) => format!("is already {status}"),
         Status::Succeeded | Status::Failed => format!("has {status}, so it cannot be {wish}"),

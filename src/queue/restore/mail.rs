@@ -35,7 +35,7 @@ macro_rules! own_due_at {
     () => {
         concat! {
             "case when ", $crate::queue::restore::mail::is_set_aside!(), "
-  then d.due_at - ", $crate::queue::restore::mail::shift!(), " else d.due_at end"
+then d.due_at - ", $crate::queue::restore::mail::shift!(), " else d.due_at end"
         }
     };
 }
