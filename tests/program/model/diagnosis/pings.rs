@@ -1,5 +1,6 @@
 //! Each fault stops the monitor's pings within its promised time, and docs/monitoring.md promises the same. The pings
-//! stop exactly when the headline is critical; `serve::monitor` shows that with a running process.
+//! stop when the headline is critical; `serve::monitor` shows that with a running process. Their only other reason to
+//! stop is a restore, which `queue::restore` tests.
 
 use postrider::internal::diagnosis::Severity;
 
@@ -104,11 +105,6 @@ const ROWS: &[Row] = &[
                 ..Fault::mail("mail waits, and no replica has a relay", "late", &[""])
             },
         ],
-    },
-    Row {
-        first_words: "The database [was restored]",
-        promise: Promise::OneMinute,
-        faults: &[Fault::without_mail("a restore is held", Some("update postrider.channels set restored_at = now()"))],
     },
     Row {
         first_words: "The relay refuses",
