@@ -5,9 +5,13 @@
 
 -- 1. Read the state of the channel. `l.owner > ''` leaves out the lane that holds the channel's own budget. A row of
 -- delivery_releases that is due at -infinity names an ordering key that is still to be unblocked.
+-- The channel counts as held if the database is not the one that this process has checked: see restore/watch.rs.
 -- Planner hint: the `order by` chooses the index delivery_releases_of_keys.
 with channel as materialized (
-    select exists (select from postrider.channels c where c.name = $1 and c.held_since is not null) as is_held,
+    select exists (select from postrider.channels c
+                    where c.name = $1 and (c.held_since is not null or c.served_in <> $15::bigint[]))
+               or ($15 <> array[(select b.oid::bigint from pg_catalog.pg_database b where b.datname = pg_catalog.current_database()),
+                                'postrider.deliveries'::pg_catalog.regclass::bigint]) is true as is_held,
            exists (select from postrider.delivery_lanes l where l.channel = $1 and l.owner > '')
                or exists (select from postrider.delivery_holds h where h.channel = $1)
                or exists (select from postrider.owner_rates r where r.channel = $1) as has_lanes,
@@ -125,11 +129,6 @@ claimed as (
                                where other.is_single and (other.ready_at, other.ctid) < (due.ready_at, due.ctid))))
        -- A direct lease takes all candidates or none: see scheduler/direct.rs.
        and (not {direct} or (select count(*) < $7 and pg_catalog.count(distinct due.owner collate "C") = count(*) from due))
-       -- The database is still the one that this process has checked for a restore: see restore/watch.rs.
-       and ($15::bigint[] is null
-            or $15 = array[(select b.oid::bigint from pg_catalog.pg_database b where b.datname = pg_catalog.current_database()),
-                           'postrider.deliveries'::pg_catalog.regclass::bigint]
-               and not exists (select from postrider.channels c where c.name = $1 and c.served_in <> $15))
        -- A newer delivery has replaced it: see postponed_cancels.rs.
        and (d.dedup_key is null or not exists (select from postrider.postponed_cancels c where c.delivery = d.id))
  returning d.claim_token, d.id, d.owner, d.subject, d.ordering_key, d.destination, d.payload::text as payload,
