@@ -196,7 +196,7 @@ fn the_statements_in_files_have_the_shared_rules_word_for_word() {
     let claim = include_str!("claim/claim.sql");
     let outcome = include_str!("outcome/go_on.sql");
     let find = include_str!("owners/find.sql");
-    let Some((_, channel_facts)) = find.split("\n\n").find_map(|part| part.split_once("with channel as")) else {
+    let Some((_, channel_facts)) = find.split("\n\n").find_map(|part| part.split_once("as is_held,")) else {
         unreachable!("find.sql reads the facts about the channel")
     };
     for (file, rule) in [

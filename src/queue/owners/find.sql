@@ -6,7 +6,7 @@
 -- The word in_full in braces becomes true or false. If it is false, the plan leaves out $4 and the owners' lanes. No owner is
 -- then paced, so the caller must repeat the search in full if the channel has lanes.
 
--- The state of the channel, as claim.sql reads and explains it.
+-- The state of the channel, as claim.sql reads and explains it. Only the claim checks for a restore, because only it leases.
 with channel as materialized (
     select exists (select from postrider.channels c where c.name = $1 and c.held_since is not null) as is_held,
            exists (select from postrider.delivery_lanes l where l.channel = $1 and l.owner > '')
