@@ -1,9 +1,11 @@
 //! Messages that a change of their endpoint's URL cannot rewrite follow it at their attempt.
 
+use postrider::channels::old_url_note;
 use postrider::channels::webhook::{EndpointSettings, Endpoints};
 use postrider::outbound::AddressPolicy;
 use postrider::queue::Operator;
 use postrider::receivers::{self, Change};
+use postrider_actors::DeliveryId;
 use serde_json::json;
 use sqlx::Connection;
 
@@ -133,4 +135,21 @@ async fn a_late_message_that_the_new_url_refuses_for_good_shows_that_url() {
     eventually(TIMEOUT, "the endpoint is held", async || site.database.scalar::<bool>(is_held).await).await;
     let url: String = site.database.scalar("select destination from postrider.deliveries where subject = 'acme'").await;
     assert_eq!(url, site.url("new"));
+}
+
+#[tokio::test]
+async fn the_note_on_an_old_url_says_whether_the_next_attempt_follows() {
+    for (flags, expected) in [(&[][..], "its next attempt goes there"), (&["--keep-waiting"], "if you retry it")] {
+        let site = WebhookFixture::new(accepted()).await;
+        let id = site.add("acme", &[]).await;
+        let mut connection = site.database.connect().await;
+        let mut host = connection.begin().await.unwrap();
+        sqlx::query(RECORD).execute(&mut *host).await.unwrap();
+        site.move_to(&id, "new", flags).await;
+        host.commit().await.unwrap();
+
+        let delivery = DeliveryId::from_uuid(site.database.scalar("select id from postrider.deliveries").await);
+        let note = old_url_note(&mut connection, delivery).await.unwrap().unwrap();
+        assert!(note.contains(expected), "{note}");
+    }
 }
