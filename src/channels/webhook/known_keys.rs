@@ -103,8 +103,8 @@ pub(super) async fn keys_of_last_start(
     Ok(last)
 }
 
-/// Refuses a part of the keys of a rotation. If 0.11.0 began it, the new key counts as known, although the secrets still
-/// come from the old one.
+/// Refuses a part of the keys of a rotation. If 0.11.0 began it, the new key counts as known, although the secrets
+/// still come from the old one.
 pub(super) async fn require_whole_rotation(
     connection: &mut PgConnection,
     key: &WebhookKey,

@@ -1,4 +1,4 @@
--- The statements with which release 0.1.0 recorded a delivery. Its rows can still be waiting in a database.
+-- The statements with which release 0.1.0 recorded a delivery. Such deliveries can still be waiting in a database.
 
 prepare draw_ordinals (text[], text[], bigint[]) as
     insert into postrider.delivery_orderings as o (channel, ordering_key, last_ordinal, unfinished)
