@@ -305,6 +305,18 @@ CREATE INDEX recoveries_of_account ON postrider_identity.recoveries (account_id)
 
 CREATE INDEX recoveries_of_address ON postrider_identity.recoveries (address_id);
 
+-- The accounts and groups that a POST may have created at a destination, and that have no link.
+CREATE TABLE postrider_identity.scim_creations (
+    destination_id uuid NOT NULL,
+    subject        uuid NOT NULL,
+    -- When the last POST was sent. A search soon after it may not show the new resource yet.
+    sent_at        timestamptz NOT NULL,
+    -- Whether an attempt has since found that the host has disabled or removed the subject.
+    keeps_access   boolean NOT NULL DEFAULT false,
+    PRIMARY KEY (destination_id, subject),
+    FOREIGN KEY (destination_id) REFERENCES postrider_identity.scim_destinations(id) ON DELETE CASCADE
+);
+
 -- The SCIM servers that get the accounts and groups.
 CREATE TABLE postrider_identity.scim_destinations (
     id         uuid NOT NULL,

@@ -73,7 +73,7 @@ pub(crate) use self::synchronise::SynchronisationRequested;
 
 /// If row security hid rows of these, an account would be deleted at the destination, or a member removed.
 const REQUIRED_TABLES: &[&str] =
-    &["accounts", "email_addresses", "group_members", "groups", "scim_destinations", "scim_links"];
+    &["accounts", "email_addresses", "group_members", "groups", "scim_creations", "scim_destinations", "scim_links"];
 
 async fn check_row_security(connection: &mut sqlx::PgConnection) -> Result<(), sqlx::Error> {
     use crate::queue::row_security::{RowAccess, check_hidden_rows};

@@ -131,7 +131,7 @@ async fn a_role_or_database_without_the_identity_tables_gets_the_ids_that_it_can
         world.database.execute(loss).await;
         assert_eq!(holders(world).await, ["former members of the group “g”"], "{loss}");
     }
-    world.database.execute("drop table postrider_identity.scim_destinations").await;
+    world.database.execute("drop table postrider_identity.scim_destinations cascade").await;
     let text = summary(world, &[]).await.ok();
     assert!(text.contains(&format!("may still have access at {}", site.destination)), "{text}");
 }

@@ -88,6 +88,9 @@ impl Host {
         sqlx::query(plan).execute(&mut *connection).await.unwrap();
         let repeatable = "insert into postrider.api_requests values (sha256('key'), sha256('request'), '1')";
         sqlx::query(repeatable).execute(&mut *connection).await.unwrap();
+        let unanswered = "insert into postrider_identity.scim_creations (destination_id, subject, sent_at)
+                          select id, gen_random_uuid(), now() from postrider_identity.scim_destinations";
+        sqlx::query(unanswered).execute(&mut *connection).await.unwrap();
     }
 
     /// Claims a delivery as a process does that dies before it sends.

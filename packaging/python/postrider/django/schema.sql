@@ -2279,6 +2279,39 @@ comment on column postrider_identity.scim_links.keeps_access is
     'The remote ids whose access has not been seen to end: of members who left, or of this resource if it is disabled or deleted.';
 comment on column postrider_identity.scim_links.revocation is
     'The last request that was sent to end that access, and its result; null if there is none.';
+$text$),
+
+(1, 'postrider.identity_migrations', true, -20, $text$scim creations$text$,
+'ce497f62afbd5539f0f824c657effa3bc3dd860cad3db514a2c03894f93f7de871348891b0ed717726d559a88c09240d',
+'{postrider_identity.scim_destinations}'::text[],
+$text$create table postrider_identity.scim_creations (
+    destination_id uuid not null references postrider_identity.scim_destinations on delete cascade,
+    subject        uuid not null,
+    sent_at        timestamptz not null,
+    keeps_access   boolean not null default false,
+    primary key (destination_id, subject)
+);
+comment on table postrider_identity.scim_creations is
+    'The accounts and groups that a POST may have created at a destination, and that have no link.';
+comment on column postrider_identity.scim_creations.sent_at is
+    'When the last POST was sent. A search soon after it may not show the new resource yet.';
+comment on column postrider_identity.scim_creations.keeps_access is
+    'Whether an attempt has since found that the host has disabled or removed the subject.';
+do $$
+declare
+    held record;
+begin
+    for held in
+        select a.privilege_type,
+               case a.grantee when 0 then 'public' else pg_catalog.quote_ident(pg_catalog.pg_get_userbyid(a.grantee)) end as role
+          from pg_catalog.pg_class c, pg_catalog.aclexplode(c.relacl) a
+         where c.oid = 'postrider_identity.scim_links'::pg_catalog.regclass and a.grantee <> c.relowner
+           and a.privilege_type in ('SELECT', 'INSERT', 'UPDATE', 'DELETE')
+    loop
+        execute pg_catalog.format('grant %s on postrider_identity.scim_creations to %s', held.privilege_type, held.role);
+    end loop;
+end
+$$;
 $text$)
                ) as m (part, list, is_added, version, description, checksum, locks, text)
          order by m.part, abs(m.version)
@@ -2330,7 +2363,7 @@ declare
                 select case c.relkind when 'c' then 'type' else 'table' end,
                        pg_catalog.format('%I.%I', n.nspname, c.relname), c.relowner
                   from pg_catalog.pg_class c
-                 where c.relnamespace = n.oid and pg_catalog.format('%s.%s', n.nspname, c.relname) = any ('{postrider.events,postrider.deliveries,postrider.delivery_orderings,postrider.delivery_releases,postrider.compatibility,postrider.delivery_holds,postrider.delivery_lanes,postrider.channels,postrider.webhook_endpoints,postrider.owner_rates,postrider.channel_activity,postrider.replicas,postrider.erasures,postrider.api_tokens,postrider.api_requests,postrider.new_delivery,postrider.bodies,postrider.postponed_cancels,postrider.relay_budgets,postrider.operator_plans,postrider_identity.accounts,postrider_identity.sessions,postrider_identity.oidc_clients,postrider_identity.oidc_authorization_codes,postrider_identity.oidc_session_clients,postrider_identity.email_addresses,postrider_identity.recoveries,postrider_identity.announcements,postrider_identity.notifications,postrider_identity.notification_addressees,postrider_identity.email_preferences,postrider_identity.event_streams,postrider_identity.groups,postrider_identity.group_members,postrider_identity.scim_destinations,postrider_identity.scim_links,postrider.queue_migrations,postrider.identity_migrations}')
+                 where c.relnamespace = n.oid and pg_catalog.format('%s.%s', n.nspname, c.relname) = any ('{postrider.events,postrider.deliveries,postrider.delivery_orderings,postrider.delivery_releases,postrider.compatibility,postrider.delivery_holds,postrider.delivery_lanes,postrider.channels,postrider.webhook_endpoints,postrider.owner_rates,postrider.channel_activity,postrider.replicas,postrider.erasures,postrider.api_tokens,postrider.api_requests,postrider.new_delivery,postrider.bodies,postrider.postponed_cancels,postrider.relay_budgets,postrider.operator_plans,postrider_identity.accounts,postrider_identity.sessions,postrider_identity.oidc_clients,postrider_identity.oidc_authorization_codes,postrider_identity.oidc_session_clients,postrider_identity.email_addresses,postrider_identity.recoveries,postrider_identity.announcements,postrider_identity.notifications,postrider_identity.notification_addressees,postrider_identity.email_preferences,postrider_identity.event_streams,postrider_identity.groups,postrider_identity.group_members,postrider_identity.scim_destinations,postrider_identity.scim_links,postrider_identity.scim_creations,postrider.queue_migrations,postrider.identity_migrations}')
                  union all
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
@@ -2364,7 +2397,7 @@ declare
                 select case c.relkind when 'c' then 'type' else 'table' end,
                        pg_catalog.format('%I.%I', n.nspname, c.relname), c.relowner
                   from pg_catalog.pg_class c
-                 where c.relnamespace = n.oid and pg_catalog.format('%s.%s', n.nspname, c.relname) = any ('{postrider.events,postrider.deliveries,postrider.delivery_orderings,postrider.delivery_releases,postrider.compatibility,postrider.delivery_holds,postrider.delivery_lanes,postrider.channels,postrider.webhook_endpoints,postrider.owner_rates,postrider.channel_activity,postrider.replicas,postrider.erasures,postrider.api_tokens,postrider.api_requests,postrider.new_delivery,postrider.bodies,postrider.postponed_cancels,postrider.relay_budgets,postrider.operator_plans,postrider_identity.accounts,postrider_identity.sessions,postrider_identity.oidc_clients,postrider_identity.oidc_authorization_codes,postrider_identity.oidc_session_clients,postrider_identity.email_addresses,postrider_identity.recoveries,postrider_identity.announcements,postrider_identity.notifications,postrider_identity.notification_addressees,postrider_identity.email_preferences,postrider_identity.event_streams,postrider_identity.groups,postrider_identity.group_members,postrider_identity.scim_destinations,postrider_identity.scim_links,postrider.queue_migrations,postrider.identity_migrations}')
+                 where c.relnamespace = n.oid and pg_catalog.format('%s.%s', n.nspname, c.relname) = any ('{postrider.events,postrider.deliveries,postrider.delivery_orderings,postrider.delivery_releases,postrider.compatibility,postrider.delivery_holds,postrider.delivery_lanes,postrider.channels,postrider.webhook_endpoints,postrider.owner_rates,postrider.channel_activity,postrider.replicas,postrider.erasures,postrider.api_tokens,postrider.api_requests,postrider.new_delivery,postrider.bodies,postrider.postponed_cancels,postrider.relay_budgets,postrider.operator_plans,postrider_identity.accounts,postrider_identity.sessions,postrider_identity.oidc_clients,postrider_identity.oidc_authorization_codes,postrider_identity.oidc_session_clients,postrider_identity.email_addresses,postrider_identity.recoveries,postrider_identity.announcements,postrider_identity.notifications,postrider_identity.notification_addressees,postrider_identity.email_preferences,postrider_identity.event_streams,postrider_identity.groups,postrider_identity.group_members,postrider_identity.scim_destinations,postrider_identity.scim_links,postrider_identity.scim_creations,postrider.queue_migrations,postrider.identity_migrations}')
                  union all
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
@@ -6862,7 +6895,7 @@ begin
                 select case c.relkind when 'c' then 'type' else 'table' end,
                        pg_catalog.format('%I.%I', n.nspname, c.relname), c.relowner
                   from pg_catalog.pg_class c
-                 where c.relnamespace = n.oid and pg_catalog.format('%s.%s', n.nspname, c.relname) = any ('{postrider.events,postrider.deliveries,postrider.delivery_orderings,postrider.delivery_releases,postrider.compatibility,postrider.delivery_holds,postrider.delivery_lanes,postrider.channels,postrider.webhook_endpoints,postrider.owner_rates,postrider.channel_activity,postrider.replicas,postrider.erasures,postrider.api_tokens,postrider.api_requests,postrider.new_delivery,postrider.bodies,postrider.postponed_cancels,postrider.relay_budgets,postrider.operator_plans,postrider_identity.accounts,postrider_identity.sessions,postrider_identity.oidc_clients,postrider_identity.oidc_authorization_codes,postrider_identity.oidc_session_clients,postrider_identity.email_addresses,postrider_identity.recoveries,postrider_identity.announcements,postrider_identity.notifications,postrider_identity.notification_addressees,postrider_identity.email_preferences,postrider_identity.event_streams,postrider_identity.groups,postrider_identity.group_members,postrider_identity.scim_destinations,postrider_identity.scim_links,postrider.queue_migrations,postrider.identity_migrations}')
+                 where c.relnamespace = n.oid and pg_catalog.format('%s.%s', n.nspname, c.relname) = any ('{postrider.events,postrider.deliveries,postrider.delivery_orderings,postrider.delivery_releases,postrider.compatibility,postrider.delivery_holds,postrider.delivery_lanes,postrider.channels,postrider.webhook_endpoints,postrider.owner_rates,postrider.channel_activity,postrider.replicas,postrider.erasures,postrider.api_tokens,postrider.api_requests,postrider.new_delivery,postrider.bodies,postrider.postponed_cancels,postrider.relay_budgets,postrider.operator_plans,postrider_identity.accounts,postrider_identity.sessions,postrider_identity.oidc_clients,postrider_identity.oidc_authorization_codes,postrider_identity.oidc_session_clients,postrider_identity.email_addresses,postrider_identity.recoveries,postrider_identity.announcements,postrider_identity.notifications,postrider_identity.notification_addressees,postrider_identity.email_preferences,postrider_identity.event_streams,postrider_identity.groups,postrider_identity.group_members,postrider_identity.scim_destinations,postrider_identity.scim_links,postrider_identity.scim_creations,postrider.queue_migrations,postrider.identity_migrations}')
                  union all
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
