@@ -22,7 +22,7 @@ pub(crate) mod link_keys;
 mod notice;
 mod notify;
 mod preferences;
-mod provisioning;
+pub(crate) mod provisioning;
 mod purge;
 mod recipient;
 mod recovery;

@@ -38,10 +38,73 @@ pub(super) async fn lock_account_groups(
     statement::query_scalar(select).bind(account).fetch_all(connection).await
 }
 
+/// Selects a [`ReferenceUser`] for each account `a`.
+macro_rules! select_users_sql {
+    () => {
+        "select a.id as account, a.handle, a.state, a.external_id,
+                coalesce(e.addresses, '{}') as addresses, coalesce(e.primaries, '{}') as primaries,
+                pg_catalog.jsonb_strip_nulls(pg_catalog.jsonb_build_object(
+                    'name', case when coalesce(a.given_name, a.family_name) is not null
+                                 then pg_catalog.jsonb_build_object(
+                                     'givenName', coalesce(a.given_name, a.family_name),
+                                     'familyName', coalesce(a.family_name, a.given_name)) end,
+                    'displayName', coalesce(a.given_name || ' ' || a.family_name, a.given_name, a.family_name),
+                    'preferredLanguage', a.language)) as attributes
+           from postrider_identity.accounts a
+           left join lateral (
+                select pg_catalog.array_agg(e.address order by e.id) as addresses,
+                       pg_catalog.array_agg(e.is_primary order by e.id) as primaries
+                  from postrider_identity.email_addresses e
+                 where e.account_id = a.id and e.verified_at is not null and e.removed_at is null) e on true"
+    };
+}
+
+/// All that a destination receives of an account, from one snapshot.
+#[derive(sqlx::FromRow)]
+pub(crate) struct ReferenceUser {
+    pub(crate) account: AccountId,
+    pub(crate) external_id: Option<String>,
+    pub(crate) attributes: Json<Map<String, Value>>,
+    handle: String,
+    state: String,
+    addresses: Vec<String>,
+    /// For each of `addresses`, whether it is the primary one.
+    primaries: Vec<bool>,
+}
+
+impl ReferenceUser {
+    pub(crate) fn to_provisioned(&self) -> ProvisionedUser {
+        let emails = self.addresses.iter().cloned().zip(self.primaries.iter().copied());
+        ProvisionedUser {
+            user_name: self.handle.clone(),
+            is_active: self.state == AccountState::Active.as_str(),
+            display_name: None,
+            emails: emails.map(|(address, is_primary)| ProvisionedEmail { address, is_primary }).collect(),
+        }
+    }
+}
+
+/// Reads those of `accounts` that exist, in any order.
+pub(crate) async fn read_users(
+    connection: &mut PgConnection,
+    accounts: &[AccountId],
+) -> Result<Vec<ReferenceUser>, sqlx::Error> {
+    // A host with its own tables may have no privileges on these.
+    if accounts.is_empty() {
+        return Ok(Vec::new());
+    }
+    let select = concat!(select_users_sql!(), " where a.id = any ($1)");
+    statement::query_as(select).bind(accounts).fetch_all(connection).await
+}
+
 /// Every destination receives every account. Disabled and closed accounts are inactive there.
 #[async_trait]
 impl ProvisioningDirectory for ReferenceDirectory {
     fn reads_reference_tables(&self) -> bool {
+        true
+    }
+
+    fn is_reference_directory(&self) -> bool {
         true
     }
 
@@ -52,30 +115,7 @@ impl ProvisioningDirectory for ReferenceDirectory {
         account: AccountId,
     ) -> Result<Option<ProvisionedUser>, sqlx::Error> {
         reference_lookups::mark_lookup();
-        // One statement, so that all values come from the same snapshot.
-        let found: Option<(String, String, Vec<String>, Vec<bool>)> = statement::query_as(
-            "select a.handle, a.state, coalesce(e.addresses, '{}'), coalesce(e.primaries, '{}')
-               from postrider_identity.accounts a
-               left join lateral (
-                    select pg_catalog.array_agg(e.address order by e.id) as addresses,
-                           pg_catalog.array_agg(e.is_primary order by e.id) as primaries
-                      from postrider_identity.email_addresses e
-                     where e.account_id = a.id and e.verified_at is not null and e.removed_at is null) e on true
-              where a.id = $1",
-        )
-        .bind(account)
-        .fetch_optional(connection)
-        .await?;
-
-        Ok(found.map(|(user_name, state, addresses, primaries)| {
-            let emails = addresses.into_iter().zip(primaries);
-            ProvisionedUser {
-                user_name,
-                is_active: state == AccountState::Active.as_str(),
-                display_name: None,
-                emails: emails.map(|(address, is_primary)| ProvisionedEmail { address, is_primary }).collect(),
-            }
-        }))
+        Ok(read_users(connection, &[account]).await?.first().map(ReferenceUser::to_provisioned))
     }
 
     /// The real names and the language that `postrider.put_account` stored. Many destinations require both parts of a
@@ -86,20 +126,7 @@ impl ProvisioningDirectory for ReferenceDirectory {
         _: DestinationId,
         account: AccountId,
     ) -> Result<Map<String, Value>, sqlx::Error> {
-        let found: Option<Json<Map<String, Value>>> = statement::query_scalar(
-            "select pg_catalog.jsonb_strip_nulls(pg_catalog.jsonb_build_object(
-                        'name', case when coalesce(a.given_name, a.family_name) is not null then pg_catalog.jsonb_build_object(
-                                    'givenName', coalesce(a.given_name, a.family_name),
-                                    'familyName', coalesce(a.family_name, a.given_name)) end,
-                        'displayName', coalesce(a.given_name || ' ' || a.family_name, a.given_name, a.family_name),
-                        'preferredLanguage', a.language))
-               from postrider_identity.accounts a
-              where a.id = $1",
-        )
-        .bind(account)
-        .fetch_optional(connection)
-        .await?;
-        Ok(found.map(|attributes| attributes.0).unwrap_or_default())
+        Ok(read_users(connection, &[account]).await?.pop().map(|user| user.attributes.0).unwrap_or_default())
     }
 
     async fn external_id(&self, connection: &mut PgConnection, id: Uuid) -> Result<Option<String>, sqlx::Error> {

@@ -81,7 +81,24 @@ impl Reads {
         &self,
         work: impl AsyncFnOnce(&mut PgConnection) -> Result<T, sqlx::Error>,
     ) -> Result<T, QueueError> {
-        let mut reading = wait_locally(Box::pin(self.connection())).await.map_err(read_timeout_error)??;
+        self.run(CallPurpose::urgent(ERROR_CONTEXT), work).await
+    }
+
+    /// Like [`with_connection`](Self::with_connection), for `work` that calls no code of the host. It leaves no
+    /// transaction open, which saves the statement that tests for one.
+    pub(crate) async fn with_own_statements<T>(
+        &self,
+        work: impl AsyncFnOnce(&mut PgConnection) -> Result<T, sqlx::Error>,
+    ) -> Result<T, QueueError> {
+        self.run(CallPurpose::urgent(ERROR_CONTEXT).skip_transaction_check(), work).await
+    }
+
+    async fn run<T>(
+        &self,
+        purpose: CallPurpose,
+        work: impl AsyncFnOnce(&mut PgConnection) -> Result<T, sqlx::Error>,
+    ) -> Result<T, QueueError> {
+        let mut reading = wait_locally(Box::pin(self.acquire(purpose))).await.map_err(read_timeout_error)??;
         let result = wait_locally(Box::pin(work(reading.get()?))).await.map_err(read_timeout_error)?;
         reading.end(result)
     }

@@ -77,7 +77,7 @@ impl AttemptReport {
             return Ok(None);
         }
 
-        let stored = reads.with_connection(async |connection| {
+        let stored = reads.with_own_statements(async |connection| {
             let mut dirty = self.write_links(connection, lease).await?;
             if !concerns_groups {
                 return Ok(None);

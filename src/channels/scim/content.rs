@@ -8,9 +8,10 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use serde_json::{Map, Value, json};
 use uuid::Uuid;
 
-use super::links::{ResolvedMembers, ResourceLink};
+use super::links::ResourceLink;
 use super::remote_ids::RemoteIds;
 use super::subject::Subject;
+use super::subject_state::ResolvedMembers;
 use crate::identity::directory::{ProvisionedEmail, ProvisionedUser};
 
 /// A digest of each attribute's value, by the attribute's name.

@@ -12,8 +12,8 @@ use uuid::{Uuid, Version};
 use super::body::Resource;
 use super::content::{DesiredResource, EMAILS_ATTRIBUTE, EXTERNAL_ID_ATTRIBUTE, build_emails_attribute};
 use super::links::ResourceLink;
-use super::provision::read_subject_state;
 use super::subject::Subject;
+use super::subject_state::read_subject_state;
 use crate::identity::directory::ids::DestinationId;
 use crate::identity::directory::{ProvisionedEmail, ProvisioningDirectory};
 

@@ -16,7 +16,7 @@ use super::paging::PagingState;
 use super::remote_ids::RemoteIds;
 use super::revocation::Progress;
 use super::subject::Subject;
-use crate::identity::directory::ids::{AccountId, DestinationId, GroupId};
+use crate::identity::directory::ids::DestinationId;
 
 /// The attributes that identify a resource. These digests outlast an invalidation, because a comparison must still
 /// recognize the resource while a change of them waits for a retry.
@@ -139,23 +139,31 @@ pub(super) async fn has_links(connection: &mut PgConnection, destination: Destin
         .await
 }
 
+/// The columns of a [`ResourceLink`], from the row `l` of `scim_links`.
+macro_rules! link_columns_sql {
+    () => {
+        "l.remote_id, l.etag, l.content, array_to_string(l.members || ''::text, E'\\n') as members, l.missing,
+         l.unread_members, l.doubted_attributes, cardinality(l.doubted_members) as doubted_entries,
+         array_to_string(l.doubted_members || ''::text, E'\\n') as doubted_members,
+         array_to_string(l.keeps_access || ''::text, E'\\n') as keeps_access,
+         coalesce(l.revocation, '{}') as revocation,
+         exists (select from postrider_identity.scim_links other
+                  where other.destination_id = l.destination_id and other.remote_id = l.remote_id
+                    and other.kind = l.kind and other.subject <> l.subject) as is_shared"
+    };
+}
+pub(super) use link_columns_sql;
+
 pub(super) async fn read_link(
     connection: &mut PgConnection,
     destination: DestinationId,
     subject: Subject,
 ) -> Result<Option<ResourceLink>, sqlx::Error> {
-    sqlx::query_as(
-        "select l.remote_id, l.etag, l.content, array_to_string(l.members || ''::text, E'\\n') as members, l.missing,
-                l.unread_members, l.doubted_attributes, cardinality(l.doubted_members) as doubted_entries,
-                array_to_string(l.doubted_members || ''::text, E'\\n') as doubted_members,
-                array_to_string(l.keeps_access || ''::text, E'\\n') as keeps_access,
-                coalesce(l.revocation, '{}') as revocation,
-                exists (select from postrider_identity.scim_links other
-                         where other.destination_id = l.destination_id and other.remote_id = l.remote_id
-                           and other.kind = l.kind and other.subject <> l.subject) as is_shared
-           from postrider_identity.scim_links l
-          where l.destination_id = $1 and l.subject = $2",
-    )
+    sqlx::query_as(concat!(
+        "select ",
+        link_columns_sql!(),
+        " from postrider_identity.scim_links l where l.destination_id = $1 and l.subject = $2"
+    ))
     .bind(destination)
     .bind(subject.id())
     .fetch_optional(connection)
@@ -185,52 +193,6 @@ pub(super) async fn subjects_by_remote_id(
         subjects.entry(remote_id).or_default().push(Subject::from_kind(kind, id));
     }
     Ok(subjects)
-}
-
-/// A group's members, parted into those that the destination has and those that it lacks.
-#[derive(Debug, Clone, Default, sqlx::FromRow)]
-pub(super) struct ResolvedMembers {
-    /// The remote ids of those that the destination has.
-    #[sqlx(try_from = "String")]
-    pub(super) there: RemoteIds,
-    /// The accounts that it lacks.
-    pub(super) missing: Vec<Uuid>,
-    /// The remote ids of those that count as missing because their link is in doubt. No request names them.
-    #[sqlx(try_from = "String")]
-    pub(super) unproven: RemoteIds,
-    /// Whether one of them is about to be sent again, which may show that the destination has lost it.
-    pub(super) are_doubted: bool,
-}
-
-/// An account whose link is [in doubt](super::shared_ids) counts as missing, unless `group` is known to have its id
-/// already. So no request gives the group to a stranger.
-pub(super) async fn resolve_members(
-    connection: &mut PgConnection,
-    destination: DestinationId,
-    group: GroupId,
-    accounts: &[AccountId],
-) -> Result<ResolvedMembers, sqlx::Error> {
-    sqlx::query_as(
-        "select coalesce(string_agg(l.remote_id || E'\\n', '' order by l.remote_id collate \"C\"), '') as there,
-                coalesce(array_agg(account.id) filter (where l.subject is null), '{}') as missing,
-                coalesce(string_agg(case when l.subject is null then
-                             (select u.remote_id || E'\\n' from postrider_identity.scim_links u
-                               where u.destination_id = $1 and u.subject = account.id) end, ''), '') as unproven,
-                bool_or(l.doubted_attributes <> '{}' and 'id' <> all (l.doubted_attributes)) is true as are_doubted
-           from unnest($2::uuid[]) account (id)
-           left join postrider_identity.scim_links l on l.destination_id = $1 and l.subject = account.id
-            and ('id' <> all (l.doubted_attributes)
-                 or exists (select from postrider_identity.scim_links g
-                             where g.destination_id = $1 and g.subject = $3
-                               and l.remote_id = any (g.members) and l.remote_id <> all (g.doubted_members)
-                               and g.unread_members is null and 'members' <> all (g.doubted_attributes)))",
-    )
-    .bind(destination)
-    .bind(accounts)
-    .bind(group)
-    .persistent(false)
-    .fetch_one(connection)
-    .await
 }
 
 /// Up to `limit` subjects that a destination has, ordered by id, starting after `after`.

@@ -51,6 +51,7 @@ mod revocation;
 mod send_decision;
 mod shared_ids;
 mod subject;
+mod subject_state;
 mod synchronise;
 mod update;
 

@@ -13,13 +13,14 @@ use super::body::SearchFilter;
 use super::conflicts::NameHolder;
 use super::content::{ACTIVE_ATTRIBUTE, DesiredResource, EXTERNAL_ID_ATTRIBUTE, is_enabled};
 use super::destinations::{ChangeMethod, ScimDestination};
-use super::links::{RemoteObservation, ResourceLink, has_links, read_link, resolve_members};
+use super::links::{RemoteObservation, ResourceLink, has_links};
 use super::member_batches::MemberBatches;
 use super::method::MethodChoice;
 use super::peer::{FoundResource, ScimPeer, SearchError, is_unconfirmed_404};
 use super::response::ScimResponse;
 use super::revocation::{GIVEN_UP, Target};
 use super::subject::Subject;
+use super::subject_state::{DesiredAndLink, read_subject_state};
 use super::update::Update;
 use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::ids::DestinationId;
@@ -381,39 +382,6 @@ impl<'a> Provisioner<'a> {
         });
         self.reads.with_visibility_checks(super::REQUIRED_TABLES, read).await.map_err(read_error_outcome)
     }
-}
-
-/// The wanted state of a subject at a destination, and the link with its last known state.
-pub(super) type DesiredAndLink = (Option<DesiredResource>, Option<ResourceLink>);
-
-/// Reads the wanted state and the link.
-pub(super) async fn read_subject_state(
-    connection: &mut sqlx::PgConnection,
-    directory: &dyn ProvisioningDirectory,
-    destination: DestinationId,
-    subject: Subject,
-) -> Result<DesiredAndLink, sqlx::Error> {
-    let content = match subject {
-        Subject::User(account) => match directory.user(connection, destination, account).await? {
-            Some(user) => {
-                let others = directory.user_attributes(connection, destination, account).await?;
-                Some(DesiredResource::from_user(subject, user, others))
-            }
-            None => None,
-        },
-        Subject::Group(group) => match directory.group(connection, destination, group).await? {
-            Some(wanted) => {
-                let members = resolve_members(connection, destination, group, &wanted.members).await?;
-                Some(DesiredResource::from_group(subject, wanted.name, members))
-            }
-            None => None,
-        },
-    };
-    let content = match content {
-        Some(content) => Some(content.with_external_id(directory.external_id(connection, subject.id()).await?)),
-        None => None,
-    };
-    Ok((content, read_link(connection, destination, subject).await?))
 }
 
 pub(super) fn read_error_outcome(error: QueueError) -> Outcome {

@@ -14,9 +14,10 @@ use super::content::{ACTIVE_ATTRIBUTE, DesiredResource};
 use super::dirty::{ID_ATTRIBUTE, mark_memberships_dirty};
 use super::link_proof::{LinkJudge, LinkVerdict};
 use super::links::{ResourceLink, delete_link, subjects_by_remote_id};
-use super::provision::{DesiredAndLink, Provisioner, StepResult, is_gone, read_error_outcome};
+use super::provision::{Provisioner, StepResult, is_gone, read_error_outcome};
 use super::remote_ids::RemoteIds;
 use super::subject::Subject;
+use super::subject_state::{DesiredAndLink, find_shared_members};
 use crate::identity::directory::ids::DestinationId;
 use crate::model::error_kinds::{ACCESS_REMAINS, UNPROVEN_LINK};
 
@@ -88,30 +89,6 @@ pub(super) async fn unlink_others(
          hold it and run `scim sync --read`"
     );
     Ok(true)
-}
-
-/// The ids among `members` that several accounts are linked to.
-async fn find_shared_members(
-    connection: &mut PgConnection,
-    destination: DestinationId,
-    members: &RemoteIds,
-) -> Result<Vec<String>, sqlx::Error> {
-    let mut shared = Vec::new();
-    for part in members.chunks() {
-        let found: Vec<String> = sqlx::query_scalar(
-            "select l.remote_id from postrider_identity.scim_links l
-              where l.destination_id = $1 and l.remote_id = any (string_to_array($2, E'\\n')) and l.kind = 'user'
-              group by l.remote_id
-             having count(*) > 1",
-        )
-        .bind(destination)
-        .bind(part)
-        .persistent(false)
-        .fetch_all(&mut *connection)
-        .await?;
-        shared.extend(found);
-    }
-    Ok(shared)
 }
 
 /// The remote ids that would keep their access if `resource` were the subject's and stayed as it is.

@@ -134,6 +134,13 @@ pub trait ProvisioningDirectory: Send + Sync + 'static {
     fn reads_reference_tables(&self) -> bool {
         false
     }
+
+    /// Whether this is `ReferenceDirectory` itself, whose users the channel may read without the methods above. A
+    /// wrapper may change what those return, so it must not forward this method.
+    #[doc(hidden)]
+    fn is_reference_directory(&self) -> bool {
+        false
+    }
 }
 
 impl dyn ProvisioningDirectory {

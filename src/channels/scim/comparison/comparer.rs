@@ -24,8 +24,9 @@ use crate::channels::scim::links::{ResourceLink, subjects_by_remote_id};
 use crate::channels::scim::member_list::is_refusal;
 use crate::channels::scim::paging::{ListError, PagingState};
 use crate::channels::scim::peer::ScimPeer;
-use crate::channels::scim::provision::{DesiredAndLink, is_gone, read_subject_state};
+use crate::channels::scim::provision::is_gone;
 use crate::channels::scim::subject::Subject;
+use crate::channels::scim::subject_state::{DesiredAndLink, read_subject_state};
 use crate::channels::scim::synchronise::SubjectSource;
 use crate::identity::directory::ProvisioningDirectory;
 

@@ -16,10 +16,11 @@ use super::error::CompareError;
 use super::report::{Action, Comparison, Difference, Gap};
 use crate::channels::scim::content::DesiredResource;
 use crate::channels::scim::dirty::MEMBERS_ATTRIBUTE;
-use crate::channels::scim::links::{ResolvedMembers, read_link, resolve_members};
+use crate::channels::scim::links::read_link;
 use crate::channels::scim::member_list::{MemberListStatus, read_all_members};
 use crate::channels::scim::remote_ids::RemoteIds;
 use crate::channels::scim::subject::Subject;
+use crate::channels::scim::subject_state::{ResolvedMembers, resolve_members};
 use crate::identity::directory::ids::{AccountId, GroupId};
 
 /// The most users that a repair removes from a group without knowing that they are in it. Each sync repeats those
