@@ -65,6 +65,7 @@ struct Log {
     faults: HashMap<usize, Lost>,
     takes: Duration,
     refuses_next_write: bool,
+    refused_text: Option<&'static str>,
     /// Requests with their answers, if a test has asked for them.
     transcript: Option<String>,
 }
@@ -131,6 +132,11 @@ impl Front {
         self.log.lock().unwrap().refuses_next_write = true;
     }
 
+    /// Answers each request that has this text in its body with 400, and does not pass it on.
+    pub fn refuse_bodies_with(&self, text: &'static str) {
+        self.log.lock().unwrap().refused_text = Some(text);
+    }
+
     /// The requests with their answers since the last call. The first call starts the transcript.
     pub fn transcript(&self) -> String {
         self.log.lock().unwrap().transcript.replace(String::new()).unwrap_or_default()
@@ -174,8 +180,10 @@ async fn serve(stream: &mut TlsStream<TcpStream>, behind: &Behind, log: &Mutex<L
         return None;
     }
     let is_refused = request.method != "GET" && std::mem::take(&mut log.lock().unwrap().refuses_next_write);
+    let has_refused_text = log.lock().unwrap().refused_text.is_some_and(|text| request.body.to_string().contains(text));
     let answer = match behind {
         _ if is_refused => b"HTTP/1.1 503 Service Unavailable\r\ncontent-length: 0\r\n\r\n".to_vec(),
+        _ if has_refused_text => b"HTTP/1.1 400 Bad Request\r\ncontent-length: 0\r\n\r\n".to_vec(),
         Behind::Server(port) => forward(*port, &text).await?,
         Behind::Script(answer) => {
             let (head, body) = answer(&request);

@@ -1,6 +1,8 @@
 //! A SCIM server can answer 200 to a request that it ignores. So this test takes a person through her life at five real
 //! servers with their stock settings, and asks each server's own store for the result.
 
+use serde_json::json;
+
 use crate::scim::fixture::ScimServerFixture;
 use crate::scim::server::{ScimServer, Store};
 
@@ -10,59 +12,115 @@ const COLLEAGUE: &str = "
     select postrider.put_group('crew', 'Crew'), postrider.put_member('crew', 'bob');
     select postrider.put_group('staff', 'Staff'), postrider.put_member('staff', 'bob')";
 
+/// The user name of Eve, whom the server's administrator has created. No step may change her either.
+const TAKEN_NAME: &str = "countess";
+
 struct Step {
     name: &'static str,
     /// The host's transaction.
     change: &'static str,
-    meets_503: bool,
+    obstacle: Obstacle,
     /// Reads only the facts that this step changes, so that an earlier failure does not count again.
     read: fn(&Store) -> String,
     expected: &'static str,
 }
 
-const LIFE: [Step; 6] = [
+#[derive(PartialEq, Eq)]
+enum Obstacle {
+    None,
+    /// The first write request gets 503.
+    Outage,
+    /// Ada asks for [`TAKEN_NAME`], so a delivery must fail.
+    Refusal,
+}
+
+const LIFE: [Step; 12] = [
     Step {
         name: "joins",
         change: "select postrider.put_account('ada', 'ada', 'ada@a.example', 'Ada', 'Byron');
                  select postrider.put_member('crew', 'ada'), postrider.put_member('staff', 'ada')",
-        meets_503: false,
-        read: |store| [states(store), members(store, "Crew"), members(store, "Staff")].join("; "),
-        expected: "Ada active, Bob active; Crew has Ada, Bob; Staff has Ada, Bob",
+        obstacle: Obstacle::None,
+        read: access,
+        expected: "Ada active, Bob active, Eve active; Crew has Ada, Bob; Staff has Ada, Bob",
     },
     Step {
         name: "changes her name",
-        change: "select postrider.put_account('ada', 'ada', 'ada@a.example', 'Ada', 'Lovelace')",
-        meets_503: false,
+        change: "select postrider.put_account('ada', 'ada', 'ada@a.example', 'Ada', 'King')",
+        obstacle: Obstacle::None,
         read: names,
-        expected: "Ada Lovelace, Bob Stone",
+        expected: "Ada King (ada), Bob Stone (bob), Eve Marsh (countess)",
     },
     Step {
-        name: "meets a 503",
+        name: "changes it during a 503",
+        change: "select postrider.put_account('ada', 'ada', 'ada@a.example', 'Ada', 'Lovelace')",
+        obstacle: Obstacle::Outage,
+        read: names,
+        expected: "Ada Lovelace (ada), Bob Stone (bob), Eve Marsh (countess)",
+    },
+    Step {
+        name: "leaves a group during a 503",
         change: "select postrider.remove_member('crew', 'ada')",
-        meets_503: true,
+        obstacle: Obstacle::Outage,
         read: |store| members(store, "Crew"),
         expected: "Crew has Bob",
     },
     Step {
         name: "leaves a group",
         change: "select postrider.remove_member('staff', 'ada')",
-        meets_503: false,
+        obstacle: Obstacle::None,
         read: |store| members(store, "Staff"),
         expected: "Staff has Bob",
     },
     Step {
-        name: "is disabled",
-        change: "select postrider.put_account('ada', 'ada', 'ada@a.example', 'Ada', 'Lovelace', active => false)",
-        meets_503: false,
+        name: "rejoins it",
+        change: "select postrider.put_member('staff', 'ada')",
+        obstacle: Obstacle::None,
+        read: |store| members(store, "Staff"),
+        expected: "Staff has Ada, Bob",
+    },
+    Step {
+        name: "is refused a user name",
+        change: "select postrider.put_account('ada', 'countess', 'ada@a.example')",
+        obstacle: Obstacle::Refusal,
+        read: names,
+        expected: "Ada Lovelace (ada), Bob Stone (bob), Eve Marsh (countess)",
+    },
+    Step {
+        name: "is disabled after the refusal",
+        change: "select postrider.put_account('ada', 'countess', 'ada@a.example', active => false)",
+        obstacle: Obstacle::Refusal,
         read: states,
-        expected: "Ada disabled, Bob active",
+        expected: "Ada disabled, Bob active, Eve active",
+    },
+    Step {
+        name: "returns with a free user name",
+        change: "select postrider.put_account('ada', 'lovelace', 'ada@a.example', active => true)",
+        obstacle: Obstacle::None,
+        read: |store| [names(store), states(store), members(store, "Staff")].join("; "),
+        expected: "Ada Lovelace (lovelace), Bob Stone (bob), Eve Marsh (countess); \
+                   Ada active, Bob active, Eve active; Staff has Ada, Bob",
+    },
+    Step {
+        name: "is disabled during a 503",
+        change: "select postrider.put_account('ada', 'lovelace', 'ada@a.example', active => false)",
+        obstacle: Obstacle::Outage,
+        read: states,
+        expected: "Ada disabled, Bob active, Eve active",
     },
     Step {
         name: "is deleted",
         change: "select postrider.remove_account('ada')",
-        meets_503: false,
-        read: states,
-        expected: "Bob active",
+        obstacle: Obstacle::None,
+        read: |store| [states(store), members(store, "Staff")].join("; "),
+        expected: "Bob active, Eve active; Staff has Bob",
+    },
+    Step {
+        name: "returns after the deletion",
+        change: "select postrider.put_account('ada', 'lovelace', 'ada@a.example', 'Ada', 'Lovelace');
+                 select postrider.put_member('crew', 'ada')",
+        obstacle: Obstacle::None,
+        read: access,
+        expected: "Ada active, Bob active, Eve active; Crew has Ada, Bob; Staff has Bob",
     },
 ];
 
@@ -74,7 +132,7 @@ fn list(items: impl Iterator<Item = String>) -> String {
 }
 
 fn names(store: &Store) -> String {
-    list(store.users.iter().map(|user| format!("{} {}", user.given_name, user.family_name)))
+    list(store.users.iter().map(|user| format!("{} {} ({})", user.given_name, user.family_name, user.user_name)))
 }
 
 fn states(store: &Store) -> String {
@@ -89,6 +147,10 @@ fn members(store: &Store, name: &str) -> String {
     };
     let groups = store.groups.iter().filter(|group| group.name == name);
     list(groups.map(|group| format!("{name} has {}", list(group.members.iter().map(given_name)))))
+}
+
+fn access(store: &Store) -> String {
+    [states(store), members(store, "Crew"), members(store, "Staff")].join("; ")
 }
 
 /// The results at one server.
@@ -109,10 +171,10 @@ impl Cell {
     }
 }
 
-async fn take(step: &Step, site: &ScimServerFixture) -> Cell {
+/// Judges the store, and all deliveries but the first `earlier` ones.
+async fn take(step: &Step, site: &ScimServerFixture, earlier: usize) -> Cell {
     let world = &site.world;
-    let earlier = world.rows().await.len();
-    if step.meets_503 {
+    if step.obstacle == Obstacle::Outage {
         site.front.refuse_next_write();
     }
 
@@ -128,23 +190,47 @@ async fn take(step: &Step, site: &ScimServerFixture) -> Cell {
     if site.front.faults_left() > 0 {
         faults.push("no request met the 503".to_owned());
     }
-    let ends = world.ends().await.into_iter().skip(earlier);
-    let unfinished = ends.filter(|end| !end.starts_with("succeeded") && end != "cancelled superseded");
+
+    let mut ends = world.ends().await.split_off(earlier);
+    if step.obstacle == Obstacle::Refusal {
+        if !ends.iter().any(|end| end.starts_with("failed")) {
+            faults.push("no failure shows the refusal".to_owned());
+        }
+        ends.retain(|end| !end.starts_with("failed"));
+    }
+    let unfinished = ends.iter().filter(|end| !end.starts_with("succeeded") && *end != "cancelled superseded");
     faults.extend(unfinished.map(|end| format!("delivery {end}")));
     Cell { faults, transcript: site.front.transcript() }
 }
 
+async fn create_eve(server: &ScimServer) {
+    let eve = json!({
+        "schemas": ["urn:ietf:params:scim:schemas:core:2.0:User"],
+        "userName": TAKEN_NAME,
+        "name": { "givenName": "Eve", "familyName": "Marsh" },
+        "emails": [{ "value": "eve@a.example", "primary": true }],
+        "active": true,
+    });
+    let (status, answer) = server.ask("POST", "/Users", &eve).await;
+    assert_eq!(status, 201, "{answer}");
+}
+
 /// Takes every step, also after a wrong one.
-async fn live_at(name: &'static str, server: ScimServer) -> Row {
-    let site = ScimServerFixture::with(server).await;
+async fn live_at(name: &'static str, site: ScimServerFixture) -> Row {
+    create_eve(&site.server).await;
     site.front.transcript();
     site.world.database.execute(COLLEAGUE).await;
     let subsystem = site.world.start().await;
     let _ = site.world.try_settled_or_blocked().await;
 
     let mut cells = Vec::new();
+    let mut earlier = site.world.rows().await.len();
     for step in &LIFE {
-        cells.push(take(step, &site).await);
+        cells.push(take(step, &site, earlier).await);
+        // The next step judges a refusal's deliveries again, because its success must replace their failure.
+        if step.obstacle != Obstacle::Refusal {
+            earlier = site.world.rows().await.len();
+        }
     }
     subsystem.shut_down().await;
     Row { name, cells }
@@ -155,11 +241,13 @@ async fn live_at(name: &'static str, server: ScimServer) -> Row {
 async fn each_step_of_a_persons_life_reaches_the_stores_of_five_real_servers() {
     let djangos_database = support::empty_database().await;
     // A start blocks this thread, so all servers start before the first life does.
-    let django = ScimServer::django_scim2(&djangos_database);
-    let polis = ScimServer::polis();
-    let scimmy = ScimServer::scimmy();
-    let scim2_server = ScimServer::start(None);
-    let better_auth = ScimServer::better_auth();
+    let django = ScimServerFixture::with(ScimServer::django_scim2(&djangos_database)).await;
+    let polis = ScimServerFixture::with(ScimServer::polis()).await;
+    let scimmy = ScimServerFixture::with(ScimServer::scimmy()).await;
+    let scim2_server = ScimServerFixture::with(ScimServer::start(None)).await;
+    let better_auth = ScimServerFixture::with(ScimServer::better_auth()).await;
+    // Polis lets two users have one name, so its front refuses the name instead.
+    polis.front.refuse_bodies_with(TAKEN_NAME);
 
     let rows: [Row; 5] = tokio::join!(
         live_at("django-scim2", django),
@@ -175,9 +263,9 @@ async fn each_step_of_a_persons_life_reaches_the_stores_of_five_real_servers() {
             println!("{name}, {}: {}\n{}", step.name, cell.verdict(), cell.transcript);
         }
     }
-    println!("| server | {} |\n|{}", LIFE.map(|step| step.name).join(" | "), " --- |".repeat(1 + LIFE.len()));
-    for Row { name, cells } in &rows {
-        println!("| {name} | {} |", cells.iter().map(Cell::verdict).collect::<Vec<_>>().join(" | "));
+    println!("| step | {} |\n|{}", rows.each_ref().map(|row| row.name).join(" | "), " --- |".repeat(1 + rows.len()));
+    for (index, step) in LIFE.iter().enumerate() {
+        println!("| {} | {} |", step.name, rows.each_ref().map(|row| row.cells[index].verdict()).join(" | "));
     }
 
     let wrong = rows.iter().flat_map(|row| &row.cells).filter(|cell| !cell.faults.is_empty()).count();

@@ -43,6 +43,7 @@ pub struct Store {
 #[derive(Deserialize)]
 pub struct StoredUser {
     pub id: String,
+    pub user_name: String,
     pub given_name: String,
     pub family_name: String,
     pub active: bool,

@@ -29,8 +29,9 @@ function handle(request, response) {
 }
 
 serve(handle, () => ({
-  users: tables.scimUser.map(({ id, givenName, familyName, active }) => ({
+  users: tables.scimUser.map(({ id, userName, givenName, familyName, active }) => ({
     id,
+    user_name: userName,
     given_name: givenName,
     family_name: familyName,
     active,

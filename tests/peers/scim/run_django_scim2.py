@@ -28,7 +28,13 @@ def log_in_by_token(get_response):
 
 def read_store():
     users = [
-        {"id": str(user.id), "given_name": user.first_name, "family_name": user.last_name, "active": user.is_active}
+        {
+            "id": str(user.id),
+            "user_name": user.username,
+            "given_name": user.first_name,
+            "family_name": user.last_name,
+            "active": user.is_active,
+        }
         for user in apps.get_model("django_site.User").objects.all()
     ]
     groups = [

@@ -41,8 +41,8 @@ async function main() {
     const userStore = polis.users.setTenantAndProduct(owner.tenant, owner.product);
     const groupStore = polis.groups.setTenantAndProduct(owner.tenant, owner.product);
     const store = { users: [], groups: [] };
-    for (const { id, first_name, last_name, active } of (await userStore.getAll({ directoryId })).data) {
-      store.users.push({ id, given_name: first_name, family_name: last_name, active });
+    for (const { id, raw, first_name, last_name, active } of (await userStore.getAll({ directoryId })).data) {
+      store.users.push({ id, user_name: raw.userName, given_name: first_name, family_name: last_name, active });
     }
     for (const { id, name } of (await groupStore.getAll({ directoryId })).data) {
       const { data: members } = await groupStore.getGroupMembers({ groupId: id });

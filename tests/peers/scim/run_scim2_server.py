@@ -12,6 +12,7 @@ def read_store():
     users = [
         {
             "id": user["id"],
+            "user_name": user["userName"],
             "given_name": user["name"]["givenName"],
             "family_name": user["name"]["familyName"],
             "active": user["active"],

@@ -47,8 +47,9 @@ const routers = new Routers({
 });
 
 serve(express().use("/v2", routers), () => ({
-  users: [...users.values()].map(({ id, name, active }) => ({
+  users: [...users.values()].map(({ id, userName, name, active }) => ({
     id,
+    user_name: userName,
     given_name: name.givenName,
     family_name: name.familyName,
     active,
