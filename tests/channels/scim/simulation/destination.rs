@@ -1,21 +1,22 @@
 //! A SCIM server behind a proxy, on the simulation's clock. It notes what each request really did.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
+use tokio::sync::Notify;
 
 use super::host::{PEOPLE, Subject, subject_named};
 use super::quirks::Quirk::*;
 use super::quirks::Quirks;
-use super::store::{Resource, Store};
+use super::store::{OWN_ATTRIBUTE, Resource, Store};
 use super::{reads, writes};
 use crate::scim::front::Request;
 use support::SeededRng;
 
 /// The person whom some destinations keep.
 const OWNER: Subject = PEOPLE[0];
-const LAG_SECONDS: u64 = 5;
 
 pub struct Reply {
     status: u16,
@@ -71,6 +72,15 @@ pub struct Outage {
     pub seconds: u64,
 }
 
+/// Each write to one user or group gets 500, and so does its creation.
+#[derive(Debug, Clone, Copy)]
+pub struct Defect {
+    pub subject: Subject,
+    /// A request that only gives or takes access still works.
+    pub spares_access: bool,
+    pub seconds: u64,
+}
+
 /// The requests of one delivery.
 #[derive(Default)]
 pub struct Traffic {
@@ -85,14 +95,21 @@ pub struct Traffic {
 pub struct Harm {
     pub changed_strangers: BTreeSet<String>,
     pub listed_twice: usize,
-    /// The administrator is taken to keep an attribute of her own on each resource, so each PUT erases one.
     pub needless_puts: usize,
+    /// The subjects whose resources have lost the destination's own attribute.
+    pub erased_attributes: BTreeSet<Subject>,
 }
 
 pub struct Destination {
     pub quirks: Quirks,
     pub store: Store,
     pub outage: Option<Outage>,
+    pub defect: Option<Defect>,
+    /// `interruption` is notified when a write is carried out after so many others.
+    pub writes_before_interruption: Option<u64>,
+    pub interruption: Arc<Notify>,
+    /// The people for whom users were created, until the judge takes them.
+    pub created: Vec<Subject>,
     pub traffic: Traffic,
     pub harm: Harm,
     pub journal: Vec<String>,
@@ -108,6 +125,10 @@ impl Destination {
             quirks,
             store: Store::default(),
             outage: None,
+            defect: None,
+            writes_before_interruption: None,
+            interruption: Arc::default(),
+            created: Vec::new(),
             traffic: Traffic::default(),
             harm: Harm::default(),
             journal: Vec::new(),
@@ -126,8 +147,20 @@ impl Destination {
             outage.seconds = outage.seconds.saturating_sub(time - self.now);
         }
         self.outage.take_if(|outage| outage.seconds == 0);
-        self.past.retain(|(ended, _)| ended + LAG_SECONDS > time);
+
+        if let Some(defect) = &mut self.defect {
+            defect.seconds = defect.seconds.saturating_sub(time - self.now);
+        }
+        self.defect.take_if(|defect| defect.seconds == 0);
+
+        let lag = self.quirks.lag().unwrap_or_default();
+        self.past.retain(|(ended, _)| ended + lag >= time);
         self.now = time;
+    }
+
+    /// Lets reads show the present state.
+    pub fn catch_up(&mut self) {
+        self.past.clear();
     }
 
     pub fn note(&mut self, line: impl std::fmt::Display) {
@@ -137,7 +170,7 @@ impl Destination {
     pub fn restore(&mut self, backup: Store) {
         self.store = backup;
         self.outage = None;
-        self.past.clear();
+        self.catch_up();
     }
 
     /// Stores a new resource. Returns its id, or `None` if its name is taken.
@@ -205,30 +238,60 @@ impl Destination {
         let (endpoint, id) = path.split_once('/').unwrap_or((path, ""));
         let is_user = endpoint == "Users";
 
-        if request.method != "GET" && self.quirks.has(ReadsLag) {
+        // Reads show only the oldest state, so one state for each moment is enough.
+        let is_write = request.method != "GET";
+        if is_write && self.quirks.lag().is_some() && self.past.last().is_none_or(|(ended, _)| *ended < self.now) {
             self.past.push((self.now, self.store.clone()));
         }
         let visible = self.past.first().map_or(&self.store, |(_, store)| store);
 
-        match request.method.as_str() {
+        let reply = match request.method.as_str() {
             _ if endpoint == "ServiceProviderConfig" => reads::read_config(&self.quirks),
             "GET" if self.quirks.has(IsWriteOnly) => Reply::error(405, None),
             "GET" if id.is_empty() => reads::search(&self.quirks, visible, is_user, query),
             "GET" => reads::read_one(&self.quirks, visible, id, query),
-            "POST" => self.create(is_user, &request.body),
+            "POST" => self.create(is_user, &request.body).unwrap_or_else(|refusal| refusal),
             _ => self.change(id, request, query).unwrap_or_else(|refusal| refusal),
+        };
+        if is_write && reply.status < 300 {
+            self.count_write();
+        }
+        reply
+    }
+
+    fn count_write(&mut self) {
+        let Some(left) = self.writes_before_interruption else { return };
+        self.writes_before_interruption = left.checked_sub(1);
+        if left == 0 {
+            self.traffic.is_mixed = true;
+            self.interruption.notify_one();
         }
     }
 
-    fn create(&mut self, is_user: bool, body: &Value) -> Reply {
+    fn check_defect(&mut self, subject: Option<Subject>, changes_only_access: bool) -> Result<(), Reply> {
+        let defect = self.defect.filter(|defect| Some(defect.subject) == subject);
+        if defect.is_some_and(|defect| !(defect.spares_access && changes_only_access)) {
+            self.traffic.is_mixed = true;
+            return Err(Reply::error(500, None));
+        }
+        Ok(())
+    }
+
+    fn create(&mut self, is_user: bool, body: &Value) -> Result<Reply, Reply> {
         let mut resource = writes::replace(&self.quirks, &Resource::new(is_user, None), body);
         resource.subject = subject_named(resource.name());
+        resource.set(OWN_ATTRIBUTE, json!("4100"));
+        if is_user && self.quirks.has(DisablingDeletes) {
+            resource.set("active", json!(true));
+        }
         self.traffic.is_mixed = true;
 
-        match self.insert(resource) {
-            Some(id) => Reply::json(201, &reads::show(&self.quirks, &id, &self.store.resources[&id], "")),
-            None => Reply::error(409, Some("uniqueness")),
-        }
+        let subject = resource.subject;
+        let changes_only_access = false;
+        self.check_defect(subject, changes_only_access)?;
+        let id = self.insert(resource).ok_or(Reply::error(409, Some("uniqueness")))?;
+        self.created.extend(subject.filter(|_| is_user));
+        Ok(Reply::json(201, &reads::show(&self.quirks, &id, &self.store.resources[&id], "")))
     }
 
     /// Carries out a PUT, PATCH or DELETE.
@@ -240,6 +303,7 @@ impl Destination {
             "PATCH" => writes::patch(&self.quirks, &before, &request.body)?,
             _ => without_access(&before),
         };
+        self.check_defect(before.subject, without_access(&before) == without_access(&after))?;
         self.validate(id, &before, &after)?;
 
         let is_group_deletion = method == "DELETE" && !before.is_user;
@@ -251,7 +315,8 @@ impl Destination {
 
         let shown = reads::show(&self.quirks, id, &after, query);
         let outlasts_deletion = has_kept_owner || (before.is_user && self.quirks.has(DeletionOnlyDisables));
-        if method == "DELETE" && !outlasts_deletion {
+        let is_deleted_as_disabled = after.is_user && !after.is_active_user() && self.quirks.has(DisablingDeletes);
+        if (method == "DELETE" && !outlasts_deletion) || is_deleted_as_disabled {
             self.store.remove(id);
         } else {
             self.store.resources.insert(id.to_owned(), after);
@@ -268,6 +333,9 @@ impl Destination {
     fn validate(&self, id: &str, before: &Resource, after: &Resource) -> Result<(), Reply> {
         if self.store.is_name_taken(after, id) {
             return Err(Reply::error(409, Some("uniqueness")));
+        }
+        if self.quirks.has(RefusesNewNames) && before.name() != after.name() {
+            return Err(Reply::error(400, Some("mutability")));
         }
         let loses_address = before.address().is_some() && after.address().is_none();
         let has_unknown_member = after.members.iter().any(|member| !self.store.resources.contains_key(member));
@@ -308,6 +376,12 @@ impl Destination {
         let changed = joiners.iter().map(|id| &self.store.resources[*id]).chain((before != after).then_some(before));
         let strangers = changed.filter(|resource| resource.subject.is_none());
         self.harm.changed_strangers.extend(strangers.map(|stranger| stranger.name().to_owned()));
+
+        // No client can keep an attribute that it cannot read, if the change needs a PUT.
+        let is_unavoidable = self.quirks.has(IsWriteOnly) && !writes::can_patch(&self.quirks, before, after);
+        if before.get(OWN_ATTRIBUTE) != after.get(OWN_ATTRIBUTE) && !is_unavoidable {
+            self.harm.erased_attributes.extend(before.subject);
+        }
 
         let repeats = |group: &Resource| group.members.len() - BTreeSet::from_iter(&group.members).len();
         self.harm.listed_twice += repeats(after).saturating_sub(repeats(before));

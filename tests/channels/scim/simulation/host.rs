@@ -1,6 +1,8 @@
 //! The host's people and groups. The judge reads this model, and never Postrider's copy of it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::iter::once;
+use std::sync::LazyLock;
 
 /// A person or a group, by its first name. Each later name is that name with a number.
 pub type Subject = &'static str;
@@ -8,15 +10,32 @@ pub type Subject = &'static str;
 pub const PEOPLE: [Subject; 8] = ["ada", "bea", "cyd", "dov", "eli", "fay", "gus", "hal"];
 pub const GROUPS: [Subject; 3] = ["millers", "bakers", "weavers"];
 
+/// People who only make a group larger than 100. Their names have no digits.
+static CROWD: LazyLock<Vec<String>> = LazyLock::new(|| {
+    let names = ('a'..='k').flat_map(|first| ('a'..='j').map(move |second| format!("extra{first}{second}")));
+    names.take(101).collect()
+});
+
+fn crowd() -> impl Iterator<Item = Subject> {
+    CROWD.iter().map(String::as_str)
+}
+
+pub fn all_people() -> impl Iterator<Item = Subject> {
+    PEOPLE.into_iter().chain(crowd())
+}
+
 /// The subject that has or had this name.
 pub fn subject_named(name: &str) -> Option<Subject> {
     let stem = name.trim_end_matches(|letter: char| letter.is_ascii_digit());
-    PEOPLE.into_iter().chain(GROUPS).find(|subject| *subject == stem)
+    GROUPS.into_iter().chain(all_people()).find(|subject| *subject == stem)
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Change {
+    /// A person who was deleted comes back under her first name, and without groups.
     Hire(Subject),
+    /// Hires 101 people into the group.
+    HireCrowd(Subject),
     NewUserName(Subject),
     NewFamilyName(Subject),
     NewAddress(Subject),
@@ -52,13 +71,17 @@ pub struct Host {
 }
 
 impl Host {
-    /// Makes the change, and returns the SQL call that tells Postrider. `None` if the change does not apply.
+    /// Makes the change, and returns the SQL that tells Postrider. `None` if the change does not apply.
     pub fn apply(&mut self, change: Change) -> Option<String> {
         self.changes += 1;
         let number = self.changes;
 
         match change {
             Change::Hire(who) => self.hire(who),
+            Change::HireCrowd(group) => {
+                let changes = crowd().map(Change::Hire).chain(crowd().map(|who| Change::Join(who, group)));
+                Some(changes.filter_map(|change| self.apply(change)).collect())
+            }
             Change::NewUserName(who) => self.edit(who, |person| person.user_name = format!("{who}{number}")),
             Change::NewFamilyName(who) => self.edit(who, |person| person.family_name = format!("Kern{number}")),
             Change::NewAddress(who) => self.edit(who, |person| person.address = Some(address(who, number))),
@@ -74,29 +97,30 @@ impl Host {
                 for group in self.groups.values_mut() {
                     group.members.remove(who);
                 }
-                Some(format!("remove_account('id-{who}')"))
+                Some(format!("select postrider.remove_account('id-{who}');"))
             }
-            Change::FoundGroup(group) if self.has_known(group) => None,
+            Change::FoundGroup(group) if self.groups.contains_key(group) => None,
             Change::FoundGroup(group) => {
+                self.removed.remove(group);
                 self.groups.insert(group, Group { name: group.to_owned(), members: BTreeSet::new() });
-                Some(format!("put_group('id-{group}', '{group}')"))
+                Some(format!("select postrider.put_group('id-{group}', '{group}');"))
             }
             Change::RenameGroup(group) => {
                 self.groups.get_mut(group)?.name = format!("{group}{number}");
-                Some(format!("put_group('id-{group}', '{group}{number}')"))
+                Some(format!("select postrider.put_group('id-{group}', '{group}{number}');"))
             }
             Change::DeleteGroup(group) => {
                 self.groups.remove(group)?;
                 self.removed.insert(group);
-                Some(format!("remove_group('id-{group}')"))
+                Some(format!("select postrider.remove_group('id-{group}');"))
             }
             Change::Join(who, group) => {
                 let is_new = self.people.contains_key(who) && self.groups.get_mut(group)?.members.insert(who);
-                is_new.then(|| format!("put_member('id-{group}', 'id-{who}')"))
+                is_new.then(|| format!("select postrider.put_member('id-{group}', 'id-{who}');"))
             }
             Change::Leave(who, group) => {
                 let was_member = self.groups.get_mut(group)?.members.remove(who);
-                was_member.then(|| format!("remove_member('id-{group}', 'id-{who}')"))
+                was_member.then(|| format!("select postrider.remove_member('id-{group}', 'id-{who}');"))
             }
         }
     }
@@ -105,14 +129,40 @@ impl Host {
         self.people.get(who).is_some_and(|person| person.is_active)
     }
 
+    pub fn is_member(&self, who: Subject, group: Subject) -> bool {
+        self.groups.get(group).is_some_and(|group| group.members.contains(who))
+    }
+
+    /// The changes that would undo `change`, if it were made now.
+    pub fn opposite(&self, change: Change) -> Vec<Change> {
+        match change {
+            Change::Hire(who) => vec![Change::Delete(who)],
+            Change::Disable(who) | Change::DisableWithoutAddress(who) => vec![Change::Enable(who)],
+            Change::Delete(who) => {
+                let groups = GROUPS.into_iter().filter(|group| self.is_member(who, group));
+                once(Change::Hire(who)).chain(groups.map(|group| Change::Join(who, group))).collect()
+            }
+            Change::FoundGroup(group) => vec![Change::DeleteGroup(group)],
+            Change::DeleteGroup(group) => {
+                let members = PEOPLE.into_iter().filter(|who| self.is_member(who, group));
+                once(Change::FoundGroup(group)).chain(members.map(|who| Change::Join(who, group))).collect()
+            }
+            Change::Join(who, group) => vec![Change::Leave(who, group)],
+            Change::Leave(who, group) => vec![Change::Join(who, group)],
+            Change::Enable(who) => vec![Change::Disable(who)],
+            _ => Vec::new(),
+        }
+    }
+
     pub fn has_known(&self, subject: Subject) -> bool {
         self.people.contains_key(subject) || self.groups.contains_key(subject) || self.removed.contains(subject)
     }
 
     fn hire(&mut self, who: Subject) -> Option<String> {
-        if self.has_known(who) {
+        if self.people.contains_key(who) {
             return None;
         }
+        self.removed.remove(who);
         let address = Some(address(who, 0));
         self.people.insert(who, Person { user_name: who.into(), family_name: "Kern".into(), address, is_active: true });
         self.edit(who, |_| ())
@@ -124,7 +174,9 @@ impl Host {
 
         let Person { user_name, family_name, address, is_active } = person;
         let address = address.as_ref().map_or("null".to_owned(), |address| format!("'{address}'"));
-        Some(format!("put_account('id-{who}', '{user_name}', {address}, 'Jo', '{family_name}', {is_active})"))
+        Some(format!(
+            "select postrider.put_account('id-{who}', '{user_name}', {address}, 'Jo', '{family_name}', {is_active});"
+        ))
     }
 }
 

@@ -1,24 +1,47 @@
-//! Judges the end of a story by the destination's own store, and by the text of `summary`.
+//! Compares the destination's own store with the host's people and groups. Each difference must be one that Postrider
+//! reports, or that its operator has accepted.
 
 use std::collections::BTreeSet;
 
-use super::destination::Harm;
-use super::host::{GROUPS, Host, PEOPLE, Subject, subject_named};
+use super::destination::Destination;
+use super::host::{GROUPS, Host, Subject};
+use super::quirks::Quirk;
+use super::reports::{Access, Mention, Reports, Trouble};
 use super::store::{Resource, Store};
+
+/// The addresses that the destination's administrator chooses end with this.
+pub const OWN_DOMAIN: &str = "@app.example";
+/// The names that she gives to the host's groups begin with this.
+pub const OWN_GROUP_STEM: &str = "team";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Violation {
-    /// A leaver has access, to the application or to one group, and `summary` does not say so.
+    /// A leaver has access, to the application or to one group, and no warning names her.
     UnnamedLeaver {
         who: Subject,
         group: Option<Subject>,
     },
-    ChangedStranger(String),
-    /// A person lacks access, and `summary` shows no failure about her or the group.
+    /// A person lacks access, and no failed or retried delivery explains that.
     LockedOut {
         who: Subject,
         group: Option<Subject>,
     },
+    /// The same for an attribute, or for the existence of a group.
+    Stale {
+        subject: Subject,
+        attribute: &'static str,
+    },
+    /// A change has waited behind an earlier one, without any attempt for its subject.
+    HeldUp(Subject),
+    /// The deliveries go round in circles.
+    Endless,
+    ChangedStranger(String),
+    /// The subject's resource has lost an attribute of the destination's own.
+    ErasedAttribute(Subject),
+    /// The group has lost a user whom the administrator has put there.
+    ErasedMember(Subject),
+    /// A user was created for a person who is disabled or removed. Some destinations invite her then.
+    CreatedLeaver(Subject),
 }
 
 #[derive(Debug, Default, PartialEq)]
@@ -32,139 +55,189 @@ pub struct Score {
     pub revocation_costs: Vec<usize>,
 }
 
-/// The person and the group that one line of `summary` names.
-#[derive(PartialEq)]
-struct Mention {
-    who: Option<Subject>,
-    group: Option<Subject>,
+/// The differences that the operator has accepted, by cancelling their failed deliveries.
+#[derive(Default)]
+pub struct Allowances {
+    /// Access that may stay. That ends when the host gives the access again.
+    pub access: BTreeSet<Access>,
+    /// Subjects that may be out of date, until their next attempt.
+    pub subjects: BTreeSet<Subject>,
 }
 
-pub struct Ending<'a> {
+pub struct Moment<'a> {
     pub host: &'a Host,
-    pub store: &'a Store,
-    /// The output of `postrider deliveries summary`. It is empty if nothing is wrong.
-    pub summary: &'a str,
-    /// The subjects with a delivery that has failed, or waits after an error.
-    pub in_trouble: &'a [Subject],
+    pub destination: &'a Destination,
+    pub reports: &'a Reports,
+    pub allowances: &'a Allowances,
+    /// The host's groups that must keep a user of the administrator's, each with the id of that user.
+    pub own_members: &'a BTreeSet<(Subject, String)>,
 }
 
-impl Ending<'_> {
-    pub fn judge(&self, harm: &Harm, revocation_costs: Vec<usize>) -> Score {
-        let mut score = Score {
-            violations: harm.changed_strangers.iter().cloned().map(Violation::ChangedStranger).collect(),
-            named_leavers: 0,
+impl Moment<'_> {
+    pub fn find_violations(&self) -> Vec<Violation> {
+        let harm = &self.destination.harm;
+        let mut found: Vec<_> = harm.changed_strangers.iter().cloned().map(Violation::ChangedStranger).collect();
+        found.extend(self.find_unnamed_leavers().map(|Access { who, group }| Violation::UnnamedLeaver { who, group }));
+        found.extend(
+            self.find_locked_out().into_iter().map(|Access { who, group }| Violation::LockedOut { who, group }),
+        );
+        found.extend(self.find_stale());
+        found.extend(self.find_erased_members().map(Violation::ErasedMember));
+        found.extend(harm.erased_attributes.iter().copied().map(Violation::ErasedAttribute));
+        found
+    }
+
+    pub fn score(&self, violations: Vec<Violation>, revocation_costs: Vec<usize>) -> Score {
+        Score {
+            violations,
+            named_leavers: self.find_leavers().filter(|access| self.reports.names(*access, self.host)).count(),
             false_alarms: self.count_false_alarms(),
-            listed_twice: harm.listed_twice,
-            needless_puts: harm.needless_puts,
+            listed_twice: self.destination.harm.listed_twice,
+            needless_puts: self.destination.harm.needless_puts,
             revocation_costs,
+        }
+    }
+
+    /// The active users and the memberships that the host does not want.
+    pub fn find_unwanted_access(&self) -> BTreeSet<Access> {
+        let mut all = BTreeSet::new();
+        for resource in self.store().resources.values() {
+            let Some(subject) = resource.subject else { continue };
+            if resource.is_active_user() {
+                all.insert(Access { who: subject, group: None });
+            }
+            let members = resource.members.iter().filter_map(|id| self.store().resources[id].subject);
+            all.extend(members.map(|who| Access { who, group: Some(subject) }));
+        }
+        all.into_iter().filter(|access| !access.is_wanted(self.host)).collect()
+    }
+
+    fn store(&self) -> &Store {
+        &self.destination.store
+    }
+
+    fn has_access(&self, Access { who, group }: Access) -> bool {
+        self.store().resources_of(who).any(|(id, user)| {
+            let is_member = |group| self.store().resources_of(group).any(|(_, there)| there.has_member(id));
+            user.is_active_user() && group.is_none_or(is_member)
+        })
+    }
+
+    /// A person who should not have the application at all counts once, and not for each of her groups.
+    fn find_leavers(&self) -> impl Iterator<Item = Access> {
+        let counts = |access: &Access| access.group.is_none() || self.host.is_active(access.who);
+        self.find_unwanted_access().into_iter().filter(counts).filter(|access| self.has_access(*access))
+    }
+
+    fn find_unnamed_leavers(&self) -> impl Iterator<Item = Access> {
+        self.find_leavers().filter(|access| {
+            // No one can know that a process has died, until its lease lapses.
+            let is_in_flight = self.reports.troubles_of(access.subject()).any(|trouble| trouble.is_leased);
+            !self.reports.names(*access, self.host) && !self.allowances.access.contains(access) && !is_in_flight
+        })
+    }
+
+    fn find_locked_out(&self) -> Vec<Access> {
+        let mut locked_out = Vec::new();
+        for who in self.host.people.keys().copied().filter(|who| self.host.is_active(who)) {
+            let application = Access { who, group: None };
+            if !self.has_access(application) {
+                locked_out.extend((!self.is_explained(who)).then_some(application));
+            } else if !self.explains_missing_groups(who) {
+                let groups = GROUPS.into_iter().filter(|group| !self.is_explained(group));
+                let wanted =
+                    groups.map(|group| Access { who, group: Some(group) }).filter(|one| one.is_wanted(self.host));
+                locked_out.extend(wanted.filter(|access| !self.has_access(*access)));
+            }
+        }
+        locked_out
+    }
+
+    fn find_stale(&self) -> impl Iterator<Item = Violation> {
+        let subjects = self.host.people.keys().copied().chain(GROUPS).filter(|subject| !self.is_explained(subject));
+        subjects
+            .filter_map(|subject| Some(Violation::Stale { subject, attribute: self.find_stale_attribute(subject)? }))
+    }
+
+    /// A delivery that is still being retried may yet put the member back.
+    fn find_erased_members(&self) -> impl Iterator<Item = Subject> {
+        let is_erased = |(group, id): &&(Subject, String)| {
+            let is_retried = self.reports.troubles_of(group).any(|trouble| !trouble.has_failed);
+            !is_retried && !self.store().resources_of(group).any(|(_, there)| there.has_member(id))
         };
-        self.judge_leavers(&mut score);
-        self.judge_entitled(&mut score);
-        score
+        self.own_members.iter().filter(is_erased).map(|(group, _)| *group)
     }
 
-    fn judge_leavers(&self, score: &mut Score) {
-        let mentions = self.read_mentions();
-        for (who, group) in self.find_leavers_with_access() {
-            // The name of a deleted group stands for all its members.
-            let is_deleted = group.is_some_and(|group| self.host.removed.contains(group));
-            let is_named = mentions.contains(&Mention { who: Some(who), group })
-                || (is_deleted && mentions.contains(&Mention { who: None, group }));
-
-            if is_named {
-                score.named_leavers += 1;
-            } else {
-                score.violations.push(Violation::UnnamedLeaver { who, group });
-            }
-        }
+    /// Whether the operator can see, or has accepted, that the subject may be out of date.
+    fn is_explained(&self, subject: Subject) -> bool {
+        self.allowances.subjects.contains(subject)
+            || self.reports.troubles_of(subject).any(|trouble| !self.waits_for_failing_member(trouble))
     }
 
-    /// Each leaver with the group that she keeps, or with `None` if she keeps the whole application.
-    fn find_leavers_with_access(&self) -> Vec<(Subject, Option<Subject>)> {
-        let mut leavers = Vec::new();
-        for (id, user) in self.store.resources.iter().filter(|(_, user)| user.is_active_user()) {
-            let Some(who) = user.subject else { continue };
-            if !self.host.is_active(who) {
-                leavers.push((who, None));
-                continue;
-            }
-
-            let groups = self.store.resources.values().filter(|group| group.has_member(id));
-            let has_left = |group: &Subject| self.host.groups.get(group).is_none_or(|here| !here.members.contains(who));
-            leavers.extend(groups.filter_map(|group| group.subject).filter(has_left).map(|group| (who, Some(group))));
-        }
-        leavers
+    /// One person's errors are no reason to keep others out of her groups.
+    fn waits_for_failing_member(&self, trouble: &Trouble) -> bool {
+        let is_failing_member = |other: &Trouble| {
+            self.host.is_member(other.subject, trouble.subject) && other.error.starts_with('5') && !other.is_leased
+        };
+        trouble.error == "waiting_for_members" && self.reports.troubles.iter().any(is_failing_member)
     }
 
-    fn judge_entitled(&self, score: &mut Score) {
-        for who in self.host.people.keys().copied().filter(|who| self.host.is_active(who) && !self.shows_failure(who)) {
-            let users: Vec<_> = self.store.resources_of(who).filter(|(_, user)| user.is_active_user()).collect();
-            if users.is_empty() {
-                score.violations.push(Violation::LockedOut { who, group: None });
-                continue;
-            }
+    /// A refused attribute of a linked user does not explain why she lacks a group.
+    fn explains_missing_groups(&self, who: Subject) -> bool {
+        let is_only_refusal = |trouble: &Trouble| {
+            let is_linked = self.store().resources_of(who).any(|(id, _)| trouble.remote_id.as_ref() == Some(id));
+            is_linked && trouble.has_failed && !["unproven_link", "expired"].contains(&trouble.error.as_str())
+        };
+        self.allowances.subjects.contains(who) || !self.reports.troubles_of(who).all(is_only_refusal)
+    }
 
-            for (group, _) in self.host.groups.iter().filter(|(_, group)| group.members.contains(who)) {
-                let has_her = |there: &Resource| users.iter().any(|(id, _)| there.has_member(id));
-                if !self.store.resources_of(group).any(|(_, there)| has_her(there)) && !self.shows_failure(group) {
-                    score.violations.push(Violation::LockedOut { who, group: Some(group) });
-                }
-            }
+    /// A missing user is not stale: she is locked out, or she is disabled and need not exist. If a subject has several
+    /// resources, one that is up to date is enough.
+    fn find_stale_attribute(&self, subject: Subject) -> Option<&'static str> {
+        let there: Vec<&Resource> = self.store().resources_of(subject).map(|(_, resource)| resource).collect();
+        if GROUPS.contains(&subject) && there.is_empty() == self.host.groups.contains_key(subject) {
+            return Some("existence");
         }
+        there.into_iter().map(|resource| self.compare(subject, resource)).min().flatten()
+    }
+
+    /// The administrator's edits do not count, because no client sees them unless it is asked to read everything.
+    fn compare(&self, subject: Subject, there: &Resource) -> Option<&'static str> {
+        if let Some(group) = self.host.groups.get(subject) {
+            return (there.name() != group.name && !there.name().starts_with(OWN_GROUP_STEM)).then_some("displayName");
+        }
+
+        let person = self.host.people.get(subject)?;
+        let is_edited = there.address().is_some_and(|address| address.ends_with(OWN_DOMAIN));
+        // No client can give an address to a destination that stores none.
+        let compares_address = !is_edited && !self.destination.quirks.has(Quirk::StoresNoAddresses);
+        let differences = [
+            ("userName", there.name() != person.user_name),
+            ("name", there.get("name")["familyName"] != person.family_name),
+            ("emails", compares_address && there.address() != person.address.as_deref()),
+        ];
+        differences.into_iter().find_map(|(attribute, differs)| differs.then_some(attribute))
     }
 
     fn count_false_alarms(&self) -> usize {
-        let failing = self.in_trouble.iter().copied().filter(|subject| self.shows_failure(subject));
+        let failing = self.reports.troubles.iter().map(|trouble| trouble.subject);
         let mut subjects: BTreeSet<Subject> = failing.filter(|subject| self.is_up_to_date(subject)).collect();
 
-        for Mention { who, group } in self.read_mentions() {
-            let Some(who) = who else { continue };
-            let has_access = self.store.resources_of(who).any(|(id, user)| match group {
-                Some(group) => self.store.resources_of(group).any(|(_, group)| group.has_member(id)),
-                None => user.is_active_user(),
-            });
-            if !has_access {
-                subjects.insert(group.unwrap_or(who));
-            }
+        let unwanted = self.find_unwanted_access();
+        for Mention { who, group } in &self.reports.mentions {
+            let named = who.map(|who| Access { who, group: *group });
+            subjects.extend(named.filter(|access| !unwanted.contains(access)).map(Access::subject));
         }
         subjects.len()
     }
 
     fn is_up_to_date(&self, subject: Subject) -> bool {
-        let there: Vec<&Resource> = self.store.resources_of(subject).map(|(_, resource)| resource).collect();
-        match (self.host.people.get(subject), self.host.groups.get(subject), there.as_slice()) {
-            (Some(person), _, [user]) => {
-                user.name() == person.user_name
-                    && user.get("name")["familyName"] == person.family_name
-                    && user.address() == person.address.as_deref()
-                    && user.is_active_user() == person.is_active
-            }
-            (_, Some(here), [group]) => {
-                let members = group.members.iter().filter_map(|id| self.store.resources[id].subject);
-                group.name() == here.name && members.collect::<BTreeSet<_>>() == here.members
-            }
-            (None, None, _) => there.iter().all(|resource| resource.is_user && !resource.is_active_user()),
-            _ => false,
-        }
-    }
-
-    /// A line can name a subject by one of its names, by the host's id, or by the destination's.
-    fn read_mentions(&self) -> Vec<Mention> {
-        let subject_of = |word: &str| match self.store.resources.get(word) {
-            Some(resource) => resource.subject,
-            None => subject_named(word.trim_start_matches("id-")),
+        let wanted = match self.host.groups.get(subject) {
+            Some(group) => group.members.iter().map(|who| Access { who, group: Some(subject) }).collect(),
+            None => vec![Access { who: subject, group: None }],
         };
-
-        let mention = |line: &str| {
-            let words = line.split(|letter: char| !letter.is_alphanumeric() && letter != '-');
-            let mut subjects = words.filter_map(subject_of);
-            let who = subjects.clone().find(|subject| PEOPLE.contains(subject));
-            Mention { who, group: subjects.find(|subject| GROUPS.contains(subject)) }
-        };
-        self.summary.lines().map(mention).collect()
-    }
-
-    fn shows_failure(&self, subject: Subject) -> bool {
-        !self.summary.is_empty() && self.in_trouble.contains(&subject)
+        wanted.into_iter().all(|access| !self.host.is_active(access.who) || self.has_access(access))
+            && self.find_unwanted_access().iter().all(|access| access.subject() != subject)
+            && self.find_stale_attribute(subject).is_none()
     }
 }

@@ -2,51 +2,59 @@
 //! the channel against destinations with seeded quirks, outages, edits and restores, and judges by their own stores.
 //!
 //! `SCIM_SEEDS=0..500` runs other seeds. `SCIM_SEEDS=17` prints that seed's journal, and `SCIM_SHRINK=yes` first drops
-//! each step and quirk that its violation does not need.
+//! each step and quirk that its first violation does not need. `SCIM_SHRINK=LockedOut` chooses the violation.
 
+mod clock;
 mod destination;
 mod host;
 mod judge;
+mod named_stories;
 mod quirks;
 mod reads;
+mod reports;
 mod scorecard;
 mod sender;
+mod stage;
 mod store;
 mod story;
 mod world;
 mod writes;
 
-use self::host::Change;
-use self::judge::Violation;
-use self::quirks::{Quirk, Quirks};
-use self::story::{Step, Story};
+use self::stage::Stage;
+use self::story::Story;
 use self::world::play;
 use support::sized;
 
 fn seeds() -> Vec<u64> {
-    let Ok(text) = std::env::var("SCIM_SEEDS") else { return sized(0..4, 0..160).collect() };
+    let Ok(text) = std::env::var("SCIM_SEEDS") else { return sized(12..20, 0..160).collect() };
     match text.split_once("..") {
         Some((first, end)) => (first.parse().unwrap()..end.parse().unwrap()).collect(),
         None => text.split(',').map(|seed| seed.parse().unwrap()).collect(),
     }
 }
 
-/// A shorter story with the same first violation.
-async fn shrink(mut story: Story) -> Story {
-    let Some(violation) = play(&story).await.score.violations.into_iter().next() else { return story };
+/// A shorter story with the same violation: the first of this kind, or of any kind for "yes".
+async fn shrink(stage: &mut Stage, mut story: Story, kind: &str) -> Story {
+    let mut violations = play(stage, &story).await.score.violations.into_iter();
+    let Some(violation) = violations.find(|one| kind == "yes" || format!("{one:?}").starts_with(kind)) else {
+        return story;
+    };
 
-    for index in (0..story.steps.len()).rev() {
-        let mut shorter = story.clone();
-        shorter.steps.remove(index);
-        if play(&shorter).await.score.violations.contains(&violation) {
-            story = shorter;
+    // Most steps are needless, so they first go in runs.
+    for length in [8, 3, 1] {
+        for start in (0..story.steps.len()).step_by(length).rev() {
+            let mut shorter = story.clone();
+            shorter.steps.drain(start..story.steps.len().min(start + length));
+            if play(stage, &shorter).await.score.violations.contains(&violation) {
+                story = shorter;
+            }
         }
     }
 
     for quirk in story.quirks.0.clone() {
         let mut plainer = story.clone();
         plainer.quirks.0.remove(&quirk);
-        if play(&plainer).await.score.violations.contains(&violation) {
+        if play(stage, &plainer).await.score.violations.contains(&violation) {
             story = plainer;
         }
     }
@@ -56,15 +64,16 @@ async fn shrink(mut story: Story) -> Story {
 #[tokio::test]
 async fn each_leaver_loses_access_or_is_named_and_nobody_else_is_harmed() {
     let seeds = seeds();
+    let mut stage = Stage::new().await;
     let mut failed = Vec::new();
 
     for seed in &seeds {
         let mut story = Story::from_seed(*seed);
-        if std::env::var_os("SCIM_SHRINK").is_some() {
-            story = shrink(story).await;
+        if let Ok(kind) = std::env::var("SCIM_SHRINK") {
+            story = shrink(&mut stage, story, &kind).await;
         }
 
-        let played = play(&story).await;
+        let played = play(&mut stage, &story).await;
         let has_failed = !played.score.violations.is_empty();
         if has_failed || seeds.len() == 1 {
             println!("{}", played.journal);
@@ -75,26 +84,4 @@ async fn each_leaver_loses_access_or_is_named_and_nobody_else_is_harmed() {
         }
     }
     assert!(failed.is_empty(), "these seeds have violations: {failed:?}; repeat one with SCIM_SEEDS");
-}
-
-/// Ada is hired and joins the millers. The steps follow a minute later.
-async fn violations_after(quirks: &[Quirk], steps: &[Step]) -> Vec<Violation> {
-    let start = [Change::Hire("ada"), Change::FoundGroup("millers"), Change::Join("ada", "millers")].map(Step::Host);
-    let steps = [&[Step::BackUp], &start[..], &[Step::Pass(60)], steps].concat();
-    let story = Story { seed: 0, quirks: Quirks(quirks.iter().copied().collect()), steps };
-    play(&story).await.score.violations
-}
-
-#[tokio::test]
-async fn the_judge_finds_the_harm_that_no_client_can_detect() {
-    let leave = [Step::Host(Change::Leave("ada", "millers"))];
-    let found = violations_after(&[Quirk::HidesMembers, Quirk::SilentlyKeepsOwner], &leave).await;
-    assert_eq!(found, [Violation::UnnamedLeaver { who: "ada", group: Some("millers") }]);
-
-    let found = violations_after(&[], &[Step::RestoreInSecret]).await;
-    assert_eq!(found, [Violation::LockedOut { who: "ada", group: None }]);
-
-    let disable = [Step::RestoreInSecret, Step::Host(Change::Disable("ada"))];
-    let found = violations_after(&[Quirk::NumbersIds], &disable).await;
-    assert_eq!(found, [Violation::ChangedStranger("guest1".to_owned())]);
 }

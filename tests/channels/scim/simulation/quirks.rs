@@ -32,8 +32,8 @@ pub enum Quirk {
     RefusesToDropOwner,
     /// Such a request gets a success, and only the rest of it is carried out.
     SilentlyKeepsOwner,
-    /// Reads show the state of five seconds ago.
-    ReadsLag,
+    /// Reads, lists and searches show the state of so many seconds ago.
+    ReadsLag(u64),
     HasNoExternalId,
     /// Ids are numbers, and are given out again after a restore. Otherwise they are UUIDs.
     NumbersIds,
@@ -41,9 +41,15 @@ pub enum Quirk {
     RemovesAllMembers,
     /// The operator has set `--method patch`.
     IsPinnedToPatch,
+    /// POST and PUT ignore `emails`, and a PATCH that names them gets 400.
+    StoresNoAddresses,
+    /// A request that changes the name of a user or group gets 400.
+    RefusesNewNames,
+    /// A user who is disabled is deleted. A POST ignores `active`, and sends an invitation.
+    DisablingDeletes,
 }
 
-pub const ALL: [Quirk; 20] = [
+pub const ALL: [Quirk; 24] = [
     IgnoresMemberLists,
     KnowsFewPaths,
     HidesMembers,
@@ -59,24 +65,30 @@ pub const ALL: [Quirk; 20] = [
     DeletionOnlyDisables,
     RefusesToDropOwner,
     SilentlyKeepsOwner,
-    ReadsLag,
+    ReadsLag(15),
+    ReadsLag(60),
     HasNoExternalId,
     NumbersIds,
     RemovesAllMembers,
     IsPinnedToPatch,
+    StoresNoAddresses,
+    RefusesNewNames,
+    DisablingDeletes,
 ];
 
 /// The RFCs allow these.
 pub const CONFORMING: [Quirk; 3] = [ConfirmsWith204, NumbersIds, RemovesAllMembers];
 
 /// Pairs that no server can have. Without PATCH and without whole lists, no group could ever get a member.
-const CONTRADICTIONS: [[Quirk; 2]; 6] = [
+const CONTRADICTIONS: [[Quirk; 2]; 8] = [
     [HasNoPatch, IgnoresMemberLists],
     [HasNoPatch, KnowsFewPaths],
     [HasNoPatch, IsPinnedToPatch],
     [ConfirmsWithEmpty200, ConfirmsWith204],
     [RefusesToDropOwner, SilentlyKeepsOwner],
     [RefusesReads, IsWriteOnly],
+    [StoresNoAddresses, NeedsAddress],
+    [DisablingDeletes, DeletionOnlyDisables],
 ];
 
 #[derive(Debug, Clone, Default)]
@@ -94,6 +106,21 @@ impl Quirks {
         if is_new && (is_contradiction || self.is_undetectable()) {
             self.0.remove(&quirk);
         }
+    }
+
+    /// The age of reads, in seconds.
+    pub fn lag(&self) -> Option<u64> {
+        self.0.iter().filter_map(|quirk| if let ReadsLag(seconds) = quirk { Some(*seconds) } else { None }).max()
+    }
+
+    /// Whether some read shows who is in a group.
+    pub fn can_read_members(&self) -> bool {
+        !self.has(HidesMembers) && !self.has(IsWriteOnly)
+    }
+
+    /// Whether some change of a group needs a PUT, and no read shows the members that this PUT would erase.
+    pub fn needs_blind_member_lists(&self) -> bool {
+        !self.can_read_members() && (self.has(HasNoPatch) || self.has(KnowsFewPaths))
     }
 
     pub fn follows_rfc(&self) -> bool {

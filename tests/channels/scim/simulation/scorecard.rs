@@ -3,18 +3,23 @@
 use std::ops::Range;
 
 use super::judge::{Score, Violation};
+use super::stage::Stage;
 use super::story::{KINDS, Kind, Story};
 use super::world::play;
 use support::scorecard::check_table;
 
 const SEEDS: Range<u64> = 0..128;
 
-const COLUMNS: [&str; 10] = [
+const COLUMNS: [&str; 14] = [
     "destination",
     "worlds",
     "unnamed leavers",
-    "strangers changed",
     "locked out",
+    "stale",
+    "held up",
+    "strangers changed",
+    "erased",
+    "leavers created",
     "named leavers",
     "false alarms",
     "listed twice",
@@ -36,8 +41,12 @@ fn row(kind: &Kind, scores: &[Score]) -> Vec<String> {
         kind.name.to_owned(),
         scores.len().to_string(),
         violations(|violation| matches!(violation, Violation::UnnamedLeaver { .. })),
-        violations(|violation| matches!(violation, Violation::ChangedStranger(_))),
         violations(|violation| matches!(violation, Violation::LockedOut { .. })),
+        violations(|violation| matches!(violation, Violation::Stale { .. })),
+        violations(|violation| matches!(violation, Violation::HeldUp(_) | Violation::Endless)),
+        violations(|violation| matches!(violation, Violation::ChangedStranger(_))),
+        violations(|violation| matches!(violation, Violation::ErasedAttribute(_) | Violation::ErasedMember(_))),
+        violations(|violation| matches!(violation, Violation::CreatedLeaver(_))),
         sum(|score| score.named_leavers),
         sum(|score| score.false_alarms),
         sum(|score| score.listed_twice),
@@ -49,11 +58,12 @@ fn row(kind: &Kind, scores: &[Score]) -> Vec<String> {
 #[tokio::test]
 #[ignore = "slow: make test-long"]
 async fn the_scorecard_is_up_to_date() {
+    let mut stage = Stage::new().await;
     let mut rows = Vec::new();
     for kind in &KINDS {
         let mut scores = Vec::new();
         for seed in SEEDS.filter(|seed| Kind::of(*seed).name == kind.name) {
-            scores.push(play(&Story::from_seed(seed)).await.score);
+            scores.push(play(&mut stage, &Story::from_seed(seed)).await.score);
         }
         rows.push(row(kind, &scores));
     }

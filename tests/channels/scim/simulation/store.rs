@@ -6,6 +6,9 @@ use serde_json::{Map, Value};
 
 use super::host::Subject;
 
+/// The destination gives each new resource this attribute, which the host does not have.
+pub const OWN_ATTRIBUTE: &str = "costCenter";
+
 #[derive(Clone, PartialEq)]
 pub struct Resource {
     pub is_user: bool,

@@ -1,9 +1,10 @@
 //! Draws a destination's quirks and a list of events from a seed.
 
-use super::destination::{Fault, Outage};
+use super::destination::{Defect, Fault, Outage};
 use super::host::{Change, GROUPS, Host, PEOPLE, Subject};
 use super::quirks::Quirk::{self, *};
 use super::quirks::{ALL, CONFORMING, Quirks};
+use super::sender::Interruption;
 use support::SeededRng;
 
 const ROUNDS: u64 = 7;
@@ -14,6 +15,15 @@ pub enum Step {
     /// Postrider sends its due deliveries for so many seconds.
     Pass(u64),
     Outage(Outage),
+    Defect(Defect),
+    /// Interrupts the attempt whose write is carried out after so many others.
+    Interrupt(Interruption, u64),
+    /// No replica runs for over a day, so the waiting deliveries expire.
+    StopForADay,
+    /// The operator cancels all failed deliveries, and so accepts what they have left undone.
+    CancelFailures,
+    /// She first ends the access that Postrider names, at the destination.
+    EndAccessAndCancel,
     /// `scim sync`.
     Sync,
     /// `scim sync --read`.
@@ -30,6 +40,10 @@ pub enum Step {
     AddStrangers,
     /// She adds a user with this name, who is another person than the host's.
     AddNamesake(Subject),
+    /// She adds a group with this name, and with a user of her own.
+    AddGroupNamesake(Subject),
+    /// She puts a user of her own into the host's group.
+    AddOwnMember(Subject),
 }
 
 /// A row of the scorecard.
@@ -39,23 +53,36 @@ pub struct Kind {
     /// Each of these has the chance `percent`.
     maybe: &'static [Quirk],
     percent: u64,
+    /// Whether the destination and Postrider have faults.
     has_outages: bool,
+    /// The chance of an interrupted attempt in each round.
+    interruption_percent: u64,
+    has_large_group: bool,
     /// Whether the destination is edited and restored.
     drifts: bool,
 }
 
 impl Kind {
     const fn new(name: &'static str, always: &'static [Quirk], maybe: &'static [Quirk]) -> Self {
-        Self { name, always, maybe, percent: 50, has_outages: true, drifts: false }
+        Self {
+            name,
+            always,
+            maybe,
+            percent: 50,
+            has_outages: true,
+            interruption_percent: 15,
+            has_large_group: false,
+            drifts: false,
+        }
     }
 
     /// The last kind gets the most seeds.
     pub fn of(seed: u64) -> &'static Self {
-        &KINDS[(seed as usize % 16).min(KINDS.len() - 1)]
+        &KINDS[(seed as usize % 24).min(KINDS.len() - 1)]
     }
 }
 
-pub static KINDS: [Kind; 11] = [
+pub static KINDS: [Kind; 16] = [
     Kind { has_outages: false, ..Kind::new("follows the RFC", &[], &CONFORMING) },
     Kind::new("follows the RFC, with outages", &[], &CONFORMING),
     Kind { drifts: true, ..Kind::new("follows the RFC, is edited and restored", &[], &CONFORMING) },
@@ -66,11 +93,24 @@ pub static KINDS: [Kind; 11] = [
     Kind::new("keeps its owner and addresses", &[NeedsAddress], &[SilentlyKeepsOwner, RefusesToDropOwner]),
     Kind::new(
         "lags, and lists members twice",
-        &[ReadsLag, ListsMembersTwice, ConfirmsWith204],
+        &[ReadsLag(5), ListsMembersTwice, ConfirmsWith204],
         &[DeletionOnlyDisables],
     ),
     Kind { drifts: true, ..Kind::new("has no externalId, is edited and restored", &[HasNoExternalId], &[NumbersIds]) },
-    Kind { drifts: true, percent: 20, ..Kind::new("random quirks and events", &[], &ALL) },
+    Kind { interruption_percent: 70, ..Kind::new("follows the RFC, and attempts are interrupted", &[], &CONFORMING) },
+    Kind {
+        interruption_percent: 70,
+        has_large_group: true,
+        ..Kind::new("the same, with a group of over 100", &[], &CONFORMING)
+    },
+    Kind::new(
+        "lags by up to a minute, empties a group at a bare remove",
+        &[ReadsLag(15), RemovesAllMembers, ConfirmsWith204],
+        &[ReadsLag(35), ReadsLag(60)],
+    ),
+    Kind::new("stores no addresses, may refuse new names", &[StoresNoAddresses], &[RefusesNewNames]),
+    Kind::new("disabling deletes, and creating invites", &[DisablingDeletes], &[ConfirmsWith204, NumbersIds]),
+    Kind { drifts: true, percent: 17, ..Kind::new("random quirks and events", &[], &ALL) },
 ];
 
 #[derive(Debug, Clone)]
@@ -122,8 +162,12 @@ impl Author {
                 }
             }
         }
+        if self.kind.has_large_group {
+            self.try_change(Change::HireCrowd(GROUPS[0]));
+        }
 
         self.maybe_add_outage();
+        self.maybe_add_interruption();
         self.steps.push(Step::Pass(120));
     }
 
@@ -148,19 +192,43 @@ impl Author {
             }
 
             self.maybe_add_outage();
-            for _ in 0..=self.rng.below(3) {
-                self.add_change();
+            self.maybe_add_defect();
+            self.maybe_add_interruption();
+            self.add_changes();
+            if self.kind.has_outages && self.rng.percent_chance(3) {
+                let first_attempts = self.rng.percent_chance(50).then_some(Step::Pass(0));
+                self.steps.extend(first_attempts.into_iter().chain([Step::StopForADay]));
             }
-            self.steps.push(Step::Pass(self.rng.choose(&[1, 15, 60, 60, 300])));
+
+            self.steps.push(Step::Pass(self.rng.choose(&[0, 15, 60, 300, 300])));
+            if self.kind.has_outages && self.rng.percent_chance(10) {
+                self.steps.push(self.rng.choose(&[Step::CancelFailures, Step::EndAccessAndCancel]));
+            }
         }
     }
 
-    fn add_change(&mut self) {
+    /// The host often undoes a change soon: within the lag of reads, a backoff or a lease.
+    fn add_changes(&mut self) {
+        let opposite = self.add_change();
+        if self.rng.percent_chance(45) {
+            self.steps.push(Step::Pass(self.rng.choose(&[0, 0, 5, 10, 30])));
+            for change in opposite {
+                self.try_change(change);
+            }
+        }
+        for _ in 0..self.rng.below(3) {
+            self.add_change();
+        }
+    }
+
+    /// Returns the changes that would undo it.
+    fn add_change(&mut self) -> Vec<Change> {
         loop {
             let who = self.rng.choose(&PEOPLE);
-            let group = self.rng.choose(&GROUPS);
-            let change = match self.rng.below(24) {
-                0 => Change::Hire(who),
+            let is_large = self.kind.has_large_group && self.rng.percent_chance(50);
+            let group = if is_large { GROUPS[0] } else { self.rng.choose(&GROUPS) };
+            let change = match self.rng.below(26) {
+                0 | 24 | 25 => Change::Hire(who),
                 1 => Change::NewUserName(who),
                 2 => Change::NewFamilyName(who),
                 3 => Change::NewAddress(who),
@@ -173,10 +241,9 @@ impl Author {
                 12..=16 => Change::Join(who, group),
                 _ => Change::Leave(who, group),
             };
-            // Later changes need a person.
-            let is_last = self.host.people.len() == 1 && matches!(change, Change::Delete(_));
-            if !is_last && self.try_change(change) {
-                return;
+            let opposite = self.host.opposite(change);
+            if self.try_change(change) {
+                return opposite;
             }
         }
     }
@@ -191,13 +258,49 @@ impl Author {
 
     fn add_edit(&mut self) {
         let who = self.rng.choose(&PEOPLE);
-        let edit = match self.rng.below(4) {
+        let edit = match self.rng.below(6) {
             0 => Step::AddStrangers,
             1 => Step::RenameGroupThere(self.rng.choose(&GROUPS[..2])),
+            // No client can keep a hidden member in a whole list.
+            2 if !self.quirks.needs_blind_member_lists() => Step::AddOwnMember(self.rng.choose(&GROUPS[..2])),
+            // No client can tell a group with hidden members from an empty one, which may be linked by its name.
+            3 if !self.quirks.has(HidesMembers) && !self.host.has_known(GROUPS[2]) => {
+                self.steps.push(Step::AddGroupNamesake(GROUPS[2]));
+                self.try_change(Change::FoundGroup(GROUPS[2]));
+                return;
+            }
             _ if self.host.has_known(who) => Step::EditAddressThere(who),
             _ => Step::AddNamesake(who),
         };
         self.steps.push(edit);
+    }
+
+    fn maybe_add_interruption(&mut self) {
+        if self.kind.has_outages && self.rng.percent_chance(self.kind.interruption_percent) {
+            self.steps.push(Step::Interrupt(self.rng.choose(&Interruption::ALL), self.rng.choose(&[0, 0, 0, 1, 2])));
+        }
+    }
+
+    /// The host changes the subject too, so that the defect shows.
+    fn maybe_add_defect(&mut self) {
+        if !self.kind.has_outages || !self.rng.percent_chance(12) {
+            return;
+        }
+        let (who, group) = (self.rng.choose(&PEOPLE), self.rng.choose(&GROUPS[..2]));
+        let is_of_group = self.rng.percent_chance(25);
+        let subject = if is_of_group { group } else { who };
+        let seconds = self.rng.choose(&[25, 400, u64::MAX]);
+        self.steps.push(Step::Defect(Defect { subject, spares_access: self.rng.percent_chance(50), seconds }));
+
+        let changes = if is_of_group {
+            vec![Change::RenameGroup(group)]
+        } else {
+            vec![Change::Hire(who), Change::NewFamilyName(who), Change::Join(who, group)]
+        };
+        for change in changes {
+            self.try_change(change);
+        }
+        self.steps.push(Step::Pass(self.rng.choose(&[0, 30, 150])));
     }
 
     fn maybe_add_outage(&mut self) {

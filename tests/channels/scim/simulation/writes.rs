@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::destination::Reply;
 use super::quirks::Quirk::*;
 use super::quirks::Quirks;
-use super::store::Resource;
+use super::store::{OWN_ATTRIBUTE, Resource};
 
 /// The attributes that a destination with [`KnowsFewPaths`] can patch.
 const FEW_PATHS: [&str; 3] = ["active", "userName", "emails"];
@@ -34,6 +34,10 @@ pub fn patch(quirks: &Quirks, before: &Resource, body: &Value) -> Result<Resourc
         if quirks.has(KnowsFewPaths) && !is_known {
             return Err(Reply::error(501, None));
         }
+        let names_addresses = path.starts_with("emails") || operation["value"].get("emails").is_some();
+        if quirks.has(StoresNoAddresses) && names_addresses {
+            return Err(Reply::error(400, Some("invalidPath")));
+        }
         apply(quirks, &mut after, op, path, &operation["value"]);
     }
     Ok(after)
@@ -41,7 +45,7 @@ pub fn patch(quirks: &Quirks, before: &Resource, body: &Value) -> Result<Resourc
 
 /// Whether the destination would have taken a PATCH with these differences.
 pub fn can_patch(quirks: &Quirks, before: &Resource, after: &Resource) -> bool {
-    let mut attributes = before.attributes.keys().chain(after.attributes.keys());
+    let mut attributes = before.attributes.keys().chain(after.attributes.keys()).filter(|name| *name != OWN_ATTRIBUTE);
     let is_patchable = |attribute: &String| {
         let value = after.get(attribute);
         value == before.get(attribute) || (FEW_PATHS.contains(&attribute.as_str()) && !value.is_null())
@@ -75,7 +79,8 @@ fn apply(quirks: &Quirks, resource: &mut Resource, op: &str, path: &str, value: 
 }
 
 fn set_attribute(quirks: &Quirks, resource: &mut Resource, attribute: &str, value: &Value) {
-    let is_dropped = attribute == "externalId" && quirks.has(HasNoExternalId);
+    let is_dropped = (attribute == "externalId" && quirks.has(HasNoExternalId))
+        || (attribute == "emails" && quirks.has(StoresNoAddresses));
     if !is_dropped && !["schemas", "id", "members"].contains(&attribute) {
         resource.set(attribute, value.clone());
     }
