@@ -271,6 +271,10 @@ CREATE CONSTRAINT TRIGGER deliveries_claimed_are_claimable AFTER UPDATE OF claim
     FOR EACH ROW WHEN (new.claim_token IS NOT NULL AND (new.status <> 'pending' OR new.parked AND NOT new.claimable))
     EXECUTE FUNCTION postrider.refuse_broken_rule();
 
+CREATE TRIGGER deliveries_detach_failure AFTER UPDATE OF status ON postrider.deliveries
+    FOR EACH ROW WHEN (new.status = 'failed' AND new.ordering_key IS NOT NULL AND (new.channel = ANY ('{scim,ssf_push}'::text[])))
+    EXECUTE FUNCTION postrider.detach_failure();
+
 -- Erases the content of a mail or a simple message at its success. Erases sealed content, or schedules that, however
 -- the delivery ends.
 CREATE TRIGGER deliveries_erase_sealed_body AFTER UPDATE OF status ON postrider.deliveries
@@ -429,6 +433,19 @@ CREATE UNIQUE INDEX delivery_releases_guards ON postrider.delivery_releases (cha
 -- The postponed ends of one key. The last column marks those that change the deliveries behind them.
 CREATE INDEX delivery_releases_of_keys ON postrider.delivery_releases (channel, ordering_key, (restarts_ages OR held_until > '-infinity'))
     WHERE due_at = '-infinity';
+
+-- Ordering keys that have got a new delivery behind their head. A claim makes that head due, and deletes the row.
+CREATE TABLE postrider.delivery_wakes (
+    channel      text NOT NULL,
+    ordering_key text NOT NULL,
+    -- The place of the new delivery in its key.
+    ordinal      bigint NOT NULL,
+    -- When a claim looks at the head. This is put off during an attempt.
+    due_at       timestamptz NOT NULL DEFAULT statement_timestamp(),
+    -- Lets a host insert without waiting for any other session.
+    id           uuid NOT NULL DEFAULT gen_random_uuid(),
+    PRIMARY KEY (channel, due_at, id)
+);
 
 -- Failed deliveries that keep a sealed body for a retry, and when cleanup erases it.
 CREATE TABLE postrider.erasures (

@@ -258,7 +258,7 @@ tests:
               runbook_url: docs/runbooks/not-accepted.md
 
   # The faults begin after five minutes and are fixed after an hour: a client that refuses connections, a relay that refuses
-  # the login, and a stream whose receiver refused a token that others wait behind.
+  # the login, and a stream whose receiver refused one token and keeps deferring another, which others wait behind.
   - name: a night with faults, each of which alerts within 15 minutes, stays until it is fixed, and ends
     interval: 1m
     input_series:

@@ -23,6 +23,7 @@ pub(crate) const QUEUE_FUNCTIONS: &[SqlFunction] = sql_functions! {
         "check_size",
         "checked_delivery",
         "deliveries_of",
+        "detach_failure",
         "draw_ordinals",
         "earlier_mail",
         "end_hold",
@@ -103,6 +104,7 @@ pub(crate) const QUEUE_FUNCTIONS: &[SqlFunction] = sql_functions! {
         "make_delivery",
         "new_id",
         "periods",
+        "sends_current_state",
         "wake_channel",
         "without_content",
     ]

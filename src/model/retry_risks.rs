@@ -7,25 +7,25 @@ use super::error_kinds::KindTrait;
 
 /// Whether the delivery `d` may have a successor, which [`FIND_REPLACED_SQL`] then looks for.
 ///
-/// A security event that still has its ordering key is not replaced. The later events wait behind it, so its retry
-/// lets them arrive, and they arrive last.
+/// A security event that an earlier release has left in its ordering key is not replaced, because the later events wait
+/// behind it.
 pub(crate) const MAY_BE_REPLACED_SQL: &str = r#"(d.status = 'cancelled' and d.last_error = 'superseded')
     or (d.channel in ('email', 'announcement') and d.dedup_after is not null)
     or (d.channel in ('ssf_poll', 'ssf_push') and d.ordering_key is null
         and (d.payload -> 'event' = '"account-enabled"' or d.payload -> 'event' ? 'account_disabled'))"#;
 
-/// Selects the replaced ones among the deliveries `$1`.
+/// Selects those of the deliveries `$1` that have a successor.
 ///
 /// `replace` cancels only mail that still waits. Mail that had failed or was cancelled by then shows no trace of its
 /// successor, so this looks for later mail with the same key. A key includes the address, so
 /// `deliveries_period_address` finds it. A security event about an account's state is replaced by a later one for the
 /// same stream and subject, which `deliveries_period_subject` finds.
 ///
-/// It misses a successor that is recorded after the plan was made, or that cleanup has deleted. The second could give a
-/// leaver access again, so an `account-enabled` counts as replaced once it is older than the default retention of
-/// successes. It also misses a successor if either mail was moved to another channel, or has lost its dedup key in a
-/// retry by an older release.
-pub(crate) const FIND_REPLACED_SQL: &str = r#"
+/// It misses a successor that cleanup has deleted. It also misses one if either mail was moved to another channel, or
+/// has lost its dedup key in a retry by an older release.
+macro_rules! find_with_successor {
+    () => {
+        r#"
     with asked as materialized (
         select d.id, d.owner, d.subject, d.created_at,
                (d.status = 'cancelled' and d.last_error = 'superseded') is true as is_superseded,
@@ -61,15 +61,25 @@ pub(crate) const FIND_REPLACED_SQL: &str = r#"
            and (d.channel in ('ssf_poll', 'ssf_push')
                 and (d.payload -> 'event' in ('"account-enabled"', '"account-purged"')
                      or d.payload -> 'event' ? 'account_disabled')) is true)
-    select a.id from asked a
-     where a.is_superseded or (a.enables and a.created_at < pg_catalog.statement_timestamp() - interval '7 days')
+    select a.id from asked a where a.is_superseded
      union all
     select m.id from mails m where m.nth > 1 and m.id = any ($1)
      union all
     select a.id
       from asked a
       join account_states later on later.owner = a.owner and later.subject = a.subject
-     where (later.created_at, later.id) > (a.created_at, a.id) and (a.enables or not later.is_purge)"#;
+     where (later.created_at, later.id) > (a.created_at, a.id) and (a.enables or not later.is_purge)"#
+    };
+}
+pub(crate) const FIND_WITH_SUCCESSOR_SQL: &str = find_with_successor!();
+
+/// Selects the replaced ones among the deliveries `$1`. A deleted successor could give a leaver access again, so an
+/// `account-enabled` counts as replaced once it is older than the default retention of successes.
+pub(crate) const FIND_REPLACED_SQL: &str = concat!(
+    find_with_successor!(),
+    " union all
+     select a.id from asked a where a.enables and a.created_at < pg_catalog.statement_timestamp() - interval '7 days'"
+);
 
 /// Whether the delivery `d` was recorded for a customer, so that [`FIND_HANDED_OVER_SQL`] must look at it.
 pub(crate) const HAS_CUSTOMER_SQL: &str = "d.channel = 'webhook' and d.subject is not null";

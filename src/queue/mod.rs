@@ -113,8 +113,7 @@ pub(crate) use self::operate::stored_plan::{PlanState, StoredPlan};
 #[doc(hidden)]
 pub use self::ordering::keys::KeyState;
 pub use self::ordering::keys::{cancel_through, key_state};
-pub(crate) use self::ordering::leave::{attach_to_ordering_key, detach_from_ordering_key};
-pub(crate) use self::ordering::newer::has_unblocked_delivery;
+pub(crate) use self::ordering::leave::attach_to_ordering_key;
 pub use self::ordering::newer::newer_waits;
 pub(crate) use self::ordering::owner_state::{InFlightPolicy, cancel_by_ids, unfinished_ids_of_owner};
 pub use self::ordering::owner_state::{OwnerState, owner_state};

@@ -11,7 +11,7 @@ use super::attempt_report::AttemptReport;
 use super::authorization::OAuthClients;
 use super::destinations::{ScimDestination, read_with_method};
 use super::dirty::HandledMarkCounts;
-use super::failed_revocations::ordering_effect;
+use super::failed_revocations::replace_failures;
 use super::order::StoredPayload;
 use super::peer::{RequestPurpose, ScimPeer};
 use super::provision::{AttemptSettings, Provisioner, read_error_outcome};
@@ -102,8 +102,7 @@ impl ScimSender {
             Err(error) => return read_error_outcome(error).into(),
         };
 
-        let effect =
-            Effect::chain(group_refresh, ordering_effect(lease, outcome, report.is_revocation, earlier_failures));
+        let effect = Effect::chain(group_refresh, replace_failures(outcome, earlier_failures));
         // Only a first attempt can know that nothing was sent, because an earlier one may have sent the change.
         let is_unsent = outcome == Outcome::Succeeded && lease.attempt == 1 && !report.has_sent_request;
         if is_unsent { Effect::not_sent(&UP_TO_DATE, effect) } else { Attempted { outcome, effect } }

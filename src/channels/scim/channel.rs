@@ -37,8 +37,8 @@ const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(32).unwrap();
 
 /// The channel `scim`. Deliveries are in order for each account and group at each destination, and fail after 24 h.
 ///
-/// A change that a destination refuses holds back later changes of the same account or group until an operator retries
-/// or cancels it. It holds back nothing else. A refused change that takes access away holds back nothing at all.
+/// Each attempt sends the current state, so no change waits for the failure or the backoff of an earlier one. A failed
+/// change stays failed until the result of a later one replaces it, or an operator retries or cancels it.
 ///
 /// A host that calls the SQL function `put_account` records nothing else. If you change accounts with
 /// [`identity`](crate::identity), call [`account_changed`](crate::identity::account_changed) in the transaction that

@@ -14,6 +14,7 @@ use postrider_actors::Outcome;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
+use super::backlog::Pending;
 use super::body::SearchFilter;
 use super::content::{DesiredResource, Ownership};
 use super::links::{RemoteObservation, ResourceLink, subjects_by_remote_id};
@@ -197,7 +198,7 @@ impl Provisioner<'_> {
                 }
                 Ok(NameHolder::Vacated)
             }
-            Some(owner) if self.has_pending_delivery(&[owner.id()]).await? => Ok(NameHolder::Busy(owner)),
+            Some(owner) if self.has_pending_delivery(&[owner.id()], Pending::Any).await? => Ok(NameHolder::Busy(owner)),
             Some(owner) if owner_by_link.is_some() => match Box::pin(self.reconcile(owner)).await {
                 // The holder's own delivery has reported that access remains.
                 Ok(()) | Err(GIVEN_UP) => {

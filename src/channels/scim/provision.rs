@@ -9,6 +9,7 @@ use std::time::Duration;
 use postrider_actors::{ErrorKind, Lease, Outcome, QueueError, Reason};
 use uuid::Uuid;
 
+use super::backlog::{Pending, has_pending_delivery};
 use super::body::SearchFilter;
 use super::conflicts::NameHolder;
 use super::content::{ACTIVE_ATTRIBUTE, DesiredResource, EXTERNAL_ID_ATTRIBUTE, is_enabled};
@@ -25,8 +26,7 @@ use super::update::Update;
 use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::ids::DestinationId;
 use crate::model::error_kinds::{WAITING_FOR_MEMBERS, WAITING_FOR_NAME};
-use crate::model::names;
-use crate::queue::{Reads, has_unblocked_delivery};
+use crate::queue::Reads;
 
 /// A step's result, or the outcome that ends the attempt early.
 pub(super) type StepResult<T> = Result<T, Outcome>;
@@ -173,7 +173,8 @@ impl<'a> Provisioner<'a> {
         let Some(content) = content else { return self.delete(subject, link).await };
 
         // A group waits for members that are on their way. Members who left do not stay in it meanwhile.
-        let lacks_members = self.age < MEMBER_WAIT_TIMEOUT && self.has_pending_delivery(&content.missing).await?;
+        let lacks_members =
+            self.age < MEMBER_WAIT_TIMEOUT && self.has_pending_delivery(&content.missing, Pending::OnItsWay).await?;
         if lacks_members && link.as_ref().is_none_or(|link| content.only_adds_members(link)) {
             return Err(self.defer(&WAITING_FOR_MEMBERS));
         }
@@ -362,15 +363,14 @@ impl<'a> Provisioner<'a> {
     }
 
     /// Whether a delivery to this destination about one of `subjects` is being sent or will be.
-    pub(super) async fn has_pending_delivery(&self, subjects: &[Uuid]) -> StepResult<bool> {
+    pub(super) async fn has_pending_delivery(&self, subjects: &[Uuid], which: Pending) -> StepResult<bool> {
         if subjects.is_empty() {
             return Ok(false);
         }
-        let subjects: Vec<String> = subjects.iter().map(Uuid::to_string).collect();
-        let channel = names::parse_channel_name(names::SCIM);
-        let owner = self.destination.id.to_string();
         self.reads
-            .with_connection(async |connection| has_unblocked_delivery(connection, &channel, &owner, &subjects).await)
+            .with_connection(async |connection| {
+                has_pending_delivery(connection, self.destination.id, subjects, which).await
+            })
             .await
             .map_err(read_error_outcome)
     }

@@ -1,12 +1,14 @@
 //! Decides at the start of an attempt whether the delivery is sent now.
 
+use std::time::Duration;
+
 use postrider_actors::{Attempted, Lease, Outcome, Reason};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::backlog::Backlog;
 use super::destinations::read_with_method;
-use super::failed_revocations::{is_retried_without_order, rejoin_order};
+use super::failed_revocations::rejoin_order;
 use super::other_directory::needs_other_tables;
 use super::provision::StartingPoint;
 use super::subject::Subject;
@@ -15,10 +17,13 @@ use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::ids::DestinationId;
 use crate::queue::{Effect, Reads};
 
+/// An older delivery is sent even if a newer one waits, because that one may be about to expire.
+const MAX_AGE_TO_SKIP: Duration = Duration::from_secs(600);
+
 pub(super) enum SendDecision {
     Send {
         start: Box<StartingPoint>,
-        /// The subject's failed revocations, which this delivery tries again.
+        /// The subject's failed deliveries. This one carries their changes too.
         earlier_failures: Vec<Uuid>,
     },
     /// The subject is in other tables than this process reads.
@@ -43,8 +48,8 @@ pub(super) async fn decide_send(
     let Some((destination, method)) = read_with_method(&mut *connection, id).await? else {
         return Ok(SendDecision::End(Outcome::Cancelled { reason: Reason::ReceiverRemoved }.into()));
     };
-    // A failed revocation leaves its ordering key. If an operator retries it, it must get back in line first.
-    if is_retried_without_order(lease) {
+    // A failed delivery leaves its ordering key. If an operator retries it, it must get back in line first.
+    if lease.delivery.ordering_key.is_none() {
         return Ok(SendDecision::End(rejoin_order(lease, destination, subject)));
     }
 
@@ -54,16 +59,21 @@ pub(super) async fn decide_send(
         return Ok(SendDecision::OtherDirectory);
     }
 
-    // A first sync creates many users, so a creation skips the read of the backlog. The user's next delivery reads it.
+    // A first sync creates many users, so a creation leaves the rest of the backlog to the user's next delivery.
     let is_first_attempt = lease.attempt == 1;
     let creates_user = matches!(subject, Subject::User(_)) && wanted.is_some() && link.is_none() && is_first_attempt;
-    let backlog = if creates_user { Backlog::default() } else { Backlog::read(connection, &lease.delivery).await? };
+    let backlog = if creates_user {
+        Backlog::read_failures(connection, &lease.delivery).await?
+    } else {
+        Backlog::read(connection, &lease.delivery, wanted.is_some() || link.is_some()).await?
+    };
     backlog.cancel_replaced(connection).await?;
 
     // Always send the first delivery about a subject, because groups wait for it. Repeat an attempt that may have
     // changed the resource without noting it. Send a delivery that has waited behind another one, or a subject that
     // changes all the time would never be sent.
-    if backlog.has_newer && link.is_some() && is_first_attempt && !backlog.has_waited {
+    let is_fresh = is_first_attempt && !backlog.has_waited && lease.age < MAX_AGE_TO_SKIP;
+    if backlog.has_newer && link.is_some() && is_fresh {
         return Ok(SendDecision::End(Outcome::Cancelled { reason: Reason::Superseded }.into()));
     }
 

@@ -7,17 +7,18 @@ use postrider_actors::{Attempted, Lease, Outcome, Reason};
 use sqlx::PgConnection;
 
 use super::fan_out::StreamMessage;
-use super::payload::StoredSetPayload;
+use super::payload::{StoredEvent, StoredSetPayload};
 use super::stream_events::{
     OTHER_EVENT_BLOCKING_WINDOW, PredecessorFilter, STATUS_EVENT_BLOCKING_WINDOW, has_earlier_stream_event,
     has_pending_predecessor, wake_effect,
 };
-use crate::identity::directory::signals::StreamStatus;
+use crate::identity::directory::signals::{RiscEvent, SecurityEvent, StreamStatus};
 use crate::model::delivery::NewDelivery;
 use crate::model::error_kinds::EARLIER_EVENT;
 use crate::model::event::RecordError;
+use crate::model::retry_risks::FIND_WITH_SUCCESSOR_SQL;
+use crate::queue::Effect;
 use crate::queue::pooler::statement;
-use crate::queue::{Effect, detach_from_ordering_key};
 
 /// No attempt that began before a stream was paused is in flight after this time.
 const MAX_ATTEMPT_DURATION: Duration = Duration::from_secs(15);
@@ -47,7 +48,7 @@ pub(crate) async fn build_ordered_deliveries(
     messages.iter().zip(keys).map(|(message, key)| Ok(message.to_delivery()?.ordered_by(key)?)).collect()
 }
 
-/// Decides whether a delivery must wait or end, because of its stream's status or of earlier events. Returns `None` if
+/// Decides whether a delivery must wait or end, because of its stream's status or of other events. Returns `None` if
 /// it can be sent now.
 pub(crate) async fn defer_or_cancel_if_blocked(
     connection: &mut PgConnection,
@@ -65,6 +66,10 @@ pub(crate) async fn defer_or_cancel_if_blocked(
             return Ok(Some(Outcome::Cancelled { reason: Reason::ReceiverDisabled }.into()));
         }
         _ => {}
+    }
+
+    if is_replaced(connection, lease, set).await? {
+        return Ok(Some(Outcome::Cancelled { reason: Reason::Superseded }.into()));
     }
 
     let owner = &lease.delivery.owner;
@@ -95,20 +100,31 @@ pub(crate) async fn defer_or_cancel_if_blocked(
     Ok(Some(Attempted { outcome, effect }))
 }
 
-/// Adds its effect on the order to the outcome of a send. The end of a stream event wakes the deliveries that waited
-/// for it. A refusal ends only its own event, because the account's later revocations must still arrive.
+/// Whether an operator has retried a token about an account's state, and that state has changed again. The token has
+/// left its key, so it would arrive last and undo the change. A plan sees only the changes from before it was made.
+async fn is_replaced(
+    connection: &mut PgConnection,
+    lease: &Lease,
+    set: &StoredSetPayload,
+) -> Result<bool, sqlx::Error> {
+    let is_account_state = matches!(
+        set.event,
+        StoredEvent::Risc(RiscEvent::AccountEnabled) | StoredEvent::WithClaims(SecurityEvent::AccountDisabled { .. })
+    );
+    if !is_account_state || lease.delivery.ordering_key.is_some() {
+        return Ok(false);
+    }
+
+    let find = sqlx::query(FIND_WITH_SUCCESSOR_SQL).bind([lease.delivery.id.as_uuid()]).persistent(false);
+    Ok(find.fetch_optional(connection).await?.is_some())
+}
+
+/// Adds its effect on the order to the outcome of a send: the end of a stream event wakes the deliveries that waited
+/// for it.
 pub(crate) fn with_ordering_effect(lease: &Lease, set: &StoredSetPayload, outcome: Outcome) -> Attempted<Effect> {
-    let id = lease.delivery.id;
-    let effect = match outcome {
-        Outcome::Retry { .. } | Outcome::Deferred { .. } => None,
-        _ if set.is_about_stream() => Some(wake_effect(&lease.delivery.owner, PAUSED_OR_EARLY_REASONS)),
-        // The receiver was not asked, and later events have the same destination.
-        Outcome::Failed { reason: Reason::RefusedDestination } => None,
-        Outcome::Failed { .. } => Some(Effect::built_in(move |connection| {
-            Box::pin(async move { Ok(detach_from_ordering_key(connection, id).await?) })
-        })),
-        _ => None,
-    };
+    let has_ended = !matches!(outcome, Outcome::Retry { .. } | Outcome::Deferred { .. });
+    let effect =
+        (has_ended && set.is_about_stream()).then(|| wake_effect(&lease.delivery.owner, PAUSED_OR_EARLY_REASONS));
     Attempted { outcome, effect }
 }
 

@@ -41,9 +41,8 @@ const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(64).unwrap();
 
 /// Pushes tokens in order for each account of a stream. A token fails after 24 h.
 ///
-/// A token that the receiver refuses stays failed, and holds back nothing. One that expires holds back later ones about
-/// the same account until an operator retries or cancels it. An event about the stream itself follows all earlier
-/// events, and later ones follow it.
+/// A token that is refused or expires stays failed, and holds back nothing. An event about the stream itself follows
+/// all earlier events, and later ones follow it.
 pub struct SsfPush {
     directory: Arc<dyn StreamDirectory>,
     sender: Option<Arc<PushSender>>,

@@ -28,7 +28,7 @@ pub(super) const OTHER_EVENT_BLOCKING_WINDOW: Duration = Duration::from_secs(10)
 /// The earlier deliveries that a stream event waits for. It waits for earlier news of the stream's status in any case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PredecessorFilter {
-    /// All that can be sent. Those behind a failure of their ordering key cannot.
+    /// All that can be sent.
     Sendable,
     /// Those in flight. The stream holds all others back.
     InFlight,

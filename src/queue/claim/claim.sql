@@ -6,7 +6,7 @@
 -- 1. Read the state of the channel. `l.owner > ''` leaves out the lane that holds the channel's own budget. A row of
 -- delivery_releases that is due at -infinity names an ordering key that is still to be unblocked.
 -- The channel counts as held if the database is not the one that this process has checked: see restore/watch.rs.
--- Planner hint: the `order by` chooses the index delivery_releases_of_keys.
+-- Planner hint: each `order by` chooses an index, delivery_releases_of_keys and delivery_wakes_pkey.
 with channel as materialized (
     select exists (select from postrider.channels c
                     where c.name = $1 and (c.held_since is not null or c.served_in <> $15::bigint[]))
@@ -17,6 +17,8 @@ with channel as materialized (
                or exists (select from postrider.owner_rates r where r.channel = $1) as has_lanes,
            (select true from postrider.delivery_releases r
              where r.channel = $1 and r.due_at = '-infinity' order by r.ordering_key limit 1) is true
+               or (select true from postrider.delivery_wakes w
+                    where w.channel = $1 and w.due_at <= statement_timestamp() order by w.due_at limit 1) is true
                or exists (select from postrider.postponed_cancels) as has_postponed),
 
 -- 2. Find and lock the candidates. A due delivery that still has a claim token is one whose lease ran out. If an earlier

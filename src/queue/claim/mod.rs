@@ -32,7 +32,7 @@ use crate::queue::connection::database_error::classify_sqlx_error;
 use crate::queue::connection::guard::ConnectionGuard;
 use crate::queue::connection::plans::PlanCacheMode;
 use crate::queue::connection::purpose::{CallPriority, CallPurpose, ConnectionUse};
-use crate::queue::ordering::postponed;
+use crate::queue::ordering::{postponed, wake};
 use crate::queue::owners::{budget, expire, lanes, probes, search};
 use crate::queue::scheduler::{ClaimProgress, ClaimStatement, StatementResult};
 
@@ -254,12 +254,18 @@ impl ClaimContext<'_> {
         Ok(())
     }
 
-    /// Unblocks the ordering keys, and cancels the replaced deliveries, that another session had locked earlier.
+    /// Unblocks the ordering keys, and cancels the replaced deliveries, that another session had locked earlier. Also
+    /// wakes the heads of keys that have got a new delivery.
     async fn complete_postponed(&self, connection: &mut PgConnection) -> Result<(), sqlx::Error> {
-        // The cancels are tried even if the keys fail.
+        // Each step is tried even if an earlier one fails.
         let unblocked = postponed::unblock_postponed_keys(&mut *connection, self.channel.as_str()).await;
         let cancelled = postponed_cancels::cancel_unlocked(connection).await;
-        match unblocked.and(cancelled) {
+        let woken = wake::wake_heads(connection, self.channel.as_str()).await;
+        if matches!(woken, Ok(true)) {
+            self.state.poll_after(Duration::ZERO);
+        }
+
+        match unblocked.and(cancelled).and(woken.map(drop)) {
             // The server refused but is reachable. The next claim tries again, and due deliveries can be claimed now.
             Err(error @ sqlx::Error::Database(_)) => {
                 tracing::warn!(
@@ -306,7 +312,7 @@ impl ClaimContext<'_> {
 struct KnownExtraWork {
     /// Deliveries must be claimed by owner, for example because an owner is held.
     claims_by_owner: bool,
-    /// An ordering key is still to be unblocked, or a replaced delivery to be cancelled.
+    /// An ordering key is still to be unblocked or woken, or a replaced delivery to be cancelled.
     has_postponed: bool,
 }
 

@@ -8,7 +8,8 @@ use uuid::Uuid;
 /// may still reach the receiver, but its outcome is discarded.
 ///
 /// Of an ordering key, only the first delivery can end this way, and only while it is not being attempted. Like any
-/// failure, it then blocks its key until an operator retries or cancels it.
+/// failure, it then blocks its key until an operator retries or cancels it, except in the built-in channels for SCIM
+/// and security events.
 ///
 /// # Errors
 /// The database failed.

@@ -1,33 +1,31 @@
-//! Takes a failure out of its ordering key, and puts it back after a retry. A channel uses this if later deliveries
-//! matter more than their order.
+//! In some channels, later deliveries matter more than their order. There the trigger function
+//! `postrider.detach_failure` takes each failure out of its ordering key. The delivery stays failed, and an operator's
+//! retry sends it without an order, unless the channel [attaches](attach_to_ordering_key) it again.
 
 use postrider_actors::DeliveryId;
 use sqlx::PgConnection;
 
-use crate::queue::ordering::unblock::{EndedOrderedDelivery, unblock};
-use crate::queue::upkeep::clean_up::delete_finished_keys;
+/// The most failures that one call detaches. Hosts wait for their keys meanwhile.
+const BATCH_SIZE: i64 = 200;
 
-/// Lets the key of a failed delivery go on. Call it in the effect of that outcome. The delivery stays failed, and an
-/// operator's retry sends it without an order, unless the channel [attaches](attach_to_ordering_key) it again.
-pub(crate) async fn detach_from_ordering_key(
-    transaction: &mut PgConnection,
-    id: DeliveryId,
-) -> Result<(), sqlx::Error> {
-    let left: Option<(String, String, i64, bool)> = sqlx::query_as(
-        "update postrider.deliveries d set ordering_key = null, ordinal = null
-           from postrider.deliveries was
-          -- Planner hint: `is true` hides a condition from the indexes, so that rows are looked up by id.
-          where d.id = $1 and was.id = $1 and (d.status = 'failed' and d.ordering_key is not null) is true
-      returning d.channel, was.ordering_key, was.ordinal, d.attempts_at_retry > 0",
-    )
-    .bind(id.as_uuid())
-    .fetch_optional(&mut *transaction)
-    .await?;
-    let Some((channel, key, ordinal, restarts_ages)) = left else { return Ok(()) };
-    unblock(&mut *transaction, &[EndedOrderedDelivery { restarts_ages, ..EndedOrderedDelivery::new(&channel, &key) }])
-        .await?;
-    // Cleanup finds a key only through its latest delivery.
-    delete_finished_keys(transaction, &channel, &[(&key, ordinal)]).await
+/// Detaches the failures from before the trigger existed. Returns whether more may be left.
+pub(in crate::queue) async fn detach_old_failures(
+    connection: &mut PgConnection,
+    channel: &str,
+) -> Result<bool, sqlx::Error> {
+    // The update changes nothing itself. It only fires the trigger.
+    let update = sqlx::query(
+        "update postrider.deliveries set status = 'failed'
+          where ctid = any (array(
+                select d.ctid
+                  from postrider.deliveries d
+                 where d.channel = $1 and d.status = 'failed' and d.ordering_key is not null
+                 limit $2
+                   for no key update skip locked))",
+    );
+    // Planned for each call, because the index of failures or that of ordering keys may be the smaller one.
+    let updated = update.bind(channel).bind(BATCH_SIZE).persistent(false).execute(connection).await?;
+    Ok(updated.rows_affected() >= BATCH_SIZE.unsigned_abs())
 }
 
 /// Puts a detached delivery at the end of a key. Call it in the effect of a deferral, which limits the wait for a host

@@ -10,3 +10,4 @@ pub(super) mod postponed;
 pub(super) mod repair;
 pub(super) mod supersede;
 pub(super) mod unblock;
+pub(super) mod wake;

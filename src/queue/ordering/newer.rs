@@ -1,6 +1,6 @@
-//! Tells a channel whether other deliveries about a subject are pending.
+//! Tells a channel whether a later delivery about a subject is pending.
 
-use postrider_actors::{ChannelName, Delivery};
+use postrider_actors::Delivery;
 use sqlx::PgConnection;
 
 /// Whether the ordering key has a later pending delivery with the same channel, owner and subject. If so, a channel
@@ -23,28 +23,6 @@ pub async fn newer_waits(connection: &mut PgConnection, delivery: &Delivery) -> 
     .bind(&delivery.subject)
     .bind(&delivery.ordering_key)
     .bind(delivery.id.as_uuid())
-    .persistent(false) // planned for this channel, which has an index of its own
-    .fetch_one(connection)
-    .await
-}
-
-/// Whether a delivery about one of `subjects` is being attempted, or waits for nothing but its turn. A delivery behind
-/// a failed one does not count, because it may never be sent. It needs the same index as [`newer_waits`].
-pub(crate) async fn has_unblocked_delivery(
-    connection: &mut PgConnection,
-    channel: &ChannelName,
-    owner: &str,
-    subjects: &[String],
-) -> Result<bool, sqlx::Error> {
-    sqlx::query_scalar(
-        "select exists (
-             select from postrider.deliveries d
-              where d.channel = $1 and d.owner = $2 and d.subject = any ($3) and d.status = 'pending'
-                and (d.claimable or d.parked or d.claim_token is not null))",
-    )
-    .bind(channel.as_str())
-    .bind(owner)
-    .bind(subjects)
     .persistent(false) // planned for this channel, which has an index of its own
     .fetch_one(connection)
     .await

@@ -15,10 +15,13 @@ pub(super) mod write;
 
 use std::time::Duration;
 
-use postrider_actors::{ChannelPolicy, ClaimToken, Ended, QueueError, Reason, Recorded, Settled, Successor, Verdict};
+use postrider_actors::{
+    ChannelPolicy, ClaimToken, Ended, QueueError, Reason, Recorded, Settled, Status, Successor, Verdict,
+};
 use sqlx::{AssertSqlSafe, Connection, PgConnection, PgTransaction};
 use tokio::time::{Instant, timeout_at};
 
+use crate::model::policy::DETACHING_CHANNELS;
 use crate::model::sqlstate::is_lock_timeout;
 use crate::queue::PgQueue;
 use crate::queue::claim::give_back::new_token_mark;
@@ -75,6 +78,13 @@ pub(in crate::queue) async fn store_outcomes(
     queue.meters.for_channel(&channel.name).observe_outcomes(ended, &recorded.settled);
     if ended.iter().any(|outcome| matches!(outcome.verdict, Verdict::Retry { reason: Reason::SENDER_DIED, .. })) {
         queue.requeued_channels().notify_replicas(&channel.name);
+    }
+
+    if DETACHING_CHANNELS.contains(&channel.name.as_str())
+        && recorded.settled.contains(&Settled::Recorded(Status::Failed))
+    {
+        // The failure has left its key, which a claim unblocks.
+        state.poll_after(Duration::ZERO);
     }
 
     // The caller must learn of the stored outcomes before its deadline.

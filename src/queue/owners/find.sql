@@ -14,6 +14,8 @@ with channel as materialized (
                or exists (select from postrider.owner_rates r where r.channel = $1) as has_lanes,
            (select true from postrider.delivery_releases r
              where r.channel = $1 and r.due_at = '-infinity' order by r.ordering_key limit 1) is true
+               or (select true from postrider.delivery_wakes w
+                    where w.channel = $1 and w.due_at <= statement_timestamp() order by w.due_at limit 1) is true
                or exists (select from postrider.postponed_cancels) as has_postponed)
 
 select o.owner, o.first, o.last, o.seen,

@@ -8,11 +8,14 @@ use postrider_actors::{CleanedUp, Retention, Status};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
+use crate::model::policy::DETACHING_CHANNELS;
 use crate::model::sqlstate::has_code;
 use crate::queue::inspect::channels::channels_with_rows;
 use crate::queue::inspect::search::first_id_at;
 use crate::queue::ordering::abandon::abandon_failed_keys;
+use crate::queue::ordering::leave::detach_old_failures;
 use crate::queue::ordering::postponed::{complete_contended_keys, unblock_postponed_keys};
+use crate::queue::ordering::wake::wake_heads;
 use crate::queue::row_security::{self, RowAccess};
 use crate::queue::rows::interval;
 use crate::queue::upkeep::progress::{CleanupCursor, CleanupProgress, CleanupScan};
@@ -112,7 +115,13 @@ async fn clean_up_channels(
     let limit = progress.batch.rows();
     let mut cleaned = CleanedUp::default();
     for channel in channels_with_rows(&mut *connection).await? {
-        // Claims unblock keys with postponed ends too, but only in channels that a replica serves.
+        let detaches_failures = DETACHING_CHANNELS.contains(&channel.as_str());
+        if detaches_failures {
+            cleaned.more |= detach_old_failures(&mut *connection, &channel).await?;
+            cleaned.more |= wake_heads(&mut *connection, &channel).await?;
+        }
+
+        // Claims wake heads and unblock keys with postponed ends too, but only in channels that a replica serves.
         match unblock_postponed_keys(&mut *connection, &channel).await {
             Err(error @ sqlx::Error::Database(_)) => {
                 tracing::warn!(%error, %channel, "cannot unblock ordering keys yet")
@@ -138,14 +147,18 @@ async fn clean_up_channels(
 
         let (cancelled, has_more_backlog) =
             owners::abandon::abandon_backlogs(&mut *connection, &channel, retention.failed, limit).await?;
+        cleaned.cancelled += cancelled;
         cleaned.more |= has_more_backlog;
+        if detaches_failures {
+            continue;
+        }
 
         let cursor = progress.cursor_mut(CleanupScan::KeysToAbandon(channel.clone()));
         let abandoned = abandon_failed_keys(&mut *connection, &channel, retention.failed, cursor.at).await?;
         cursor.at = abandoned.oldest_failure_at.or(CleanupCursor::at_age(retention.failed, now).at);
         progress.events.extend(abandoned.events);
         cleaned.abandoned_keys += abandoned.keys;
-        cleaned.cancelled += cancelled + abandoned.cancelled;
+        cleaned.cancelled += abandoned.cancelled;
 
         if abandoned.has_more {
             // Abandoning may have taken all the time of one pass.

@@ -93,7 +93,6 @@ async fn a_change_that_has_replaced_others_is_sent_although_a_newer_one_waits() 
     eventually(SOON, "the others are replaced", async || world.database.scalar(is_next).await).await;
 
     world.database.execute("select postrider.put_group('g', 'Crew')").await;
-    world.database.execute("update postrider.deliveries set due_at = now(), ready_at = now() where ordinal = 31").await;
     world.settled().await;
     subsystem.shut_down().await;
     assert_eq!(world.ends().await[29..], ["cancelled superseded", "succeeded", "succeeded"]);

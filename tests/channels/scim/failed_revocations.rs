@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use postrider::identity::disable_account;
 use postrider::queue::{self, DeliveryRow, Operator};
-use postrider_actors::DeliveryId;
+use postrider_actors::{DeliveryId, Reason};
 
 use crate::scim::backlog::assert_keys_are_sound;
 use crate::scim::fixture::{Imitated, SOON, ScimFixture};
@@ -61,12 +61,13 @@ async fn an_unconfirmed_deletion_is_named_outlasts_a_sync_and_ends_with_the_next
 }
 
 #[tokio::test]
-async fn a_retried_revocation_waits_for_the_newer_changes_of_its_subject() {
+async fn a_retried_revocation_waits_for_a_newer_change_that_is_in_flight() {
     let (site, can_search) = unconfirmed_deletion().await;
     let world = &site.world;
     can_search.store(true, Ordering::Relaxed);
     let newer = "select postrider.put_account('7', 'ada', null);
-                 update postrider.deliveries set due_at = now() + interval '1 h' where status = 'pending'";
+                 update postrider.deliveries set claim_token = gen_random_uuid(), due_at = now() + interval '1 h'
+                  where status = 'pending'";
     world.database.execute(newer).await;
     retry(world, &only_failure(world).await).await;
     site.front.requests();
@@ -78,10 +79,44 @@ async fn a_retried_revocation_waits_for_the_newer_changes_of_its_subject() {
     assert_eq!(site.front.lines(), [""; 0]);
     assert_keys_are_sound(world).await;
 
-    world.database.execute("update postrider.deliveries set due_at = now(), ready_at = now()").await;
+    let give_back = "update postrider.deliveries set claim_token = null, due_at = now() where claim_token is not null";
+    world.database.execute(give_back).await;
     world.settled().await;
     subsystem.shut_down().await;
     assert_eq!(world.ends().await[1..], ["succeeded"; 2]);
+}
+
+/// It has neither a key nor an attempt, so nothing but the missing key shows that it is a retry.
+#[tokio::test]
+async fn a_change_that_expired_without_an_attempt_returns_to_its_key_after_a_retry() {
+    let site = Imitated::new(PLAIN).await;
+    let world = &site.world;
+    world.account("ada").await;
+    let expired = (DeliveryId::from_uuid(world.rows().await[0].id), Reason::Expired);
+    queue::expire(&mut world.database.connect().await, &[expired]).await.unwrap();
+    let failure = only_failure(world).await;
+    assert_eq!((failure.attempts, &failure.ordering_key), (0, &None));
+
+    retry(world, &failure).await;
+    world.deliver().await;
+    assert!(world.rows().await[0].ordering_key.is_some());
+    assert_eq!(site.mock.everything(), world.everything().await);
+    assert_keys_are_sound(world).await;
+}
+
+/// The destination may have the user under the host's id, which only the removal knows.
+#[tokio::test]
+async fn the_retry_of_an_older_change_does_not_replace_a_failed_removal() {
+    let site = Imitated::new(PLAIN).await;
+    let world = &site.world;
+    let expire = "update postrider.deliveries set status = 'failed', last_error = 'expired' where status = 'pending'";
+    for change in ["put_account('7', 'ada', null)", "remove_account('7')"] {
+        world.database.execute(&format!("select postrider.{change}; {expire}")).await;
+    }
+
+    retry(world, &world.rows().await[0]).await;
+    world.deliver().await;
+    assert_eq!(world.ends().await[1], "failed expired");
 }
 
 #[tokio::test]

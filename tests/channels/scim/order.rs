@@ -1,4 +1,4 @@
-//! Deliveries are in order for each account and group, and hold up nothing else.
+//! The ordering key of an account or group only keeps its attempts apart. No failure or backoff holds up a change.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,18 +10,198 @@ use postrider::channels::{Scim, ScimPayload};
 use postrider::identity::directory::events::{AccountChanged, GroupChanged};
 use postrider::identity::{AccountId, DestinationId, ReferenceDirectory, account_changed};
 use postrider::model::event::{Occurred, RecordError};
-use postrider::queue::{self, Effect, Operator, Reads, audit};
-use postrider::{Channel, ChannelPolicy, Channels, NewDelivery, Recorder};
-use postrider_actors::{AuditPolicy, DeliveryId, Transport};
+use postrider::queue::{self, Effect, Reads, audit};
+use postrider::{Channel, ChannelPolicy, Channels, NewDelivery, Recorder, Subsystem, SubsystemConfig};
+use postrider_actors::{AuditPolicy, Backoff, EngineConfig, Transport};
 use sqlx::PgConnection;
 
-use crate::scim::fixture::{SOON, ScimFixture};
+use crate::clock::patient_engine;
+use crate::scim::backlog::assert_keys_are_sound;
+use crate::scim::fixture::{Imitated, SOON, ScimFixture};
 use crate::scim::front::{Behind, Request};
 use crate::scim::mock::{Mock, PLAIN, Profile};
 use support::eventually;
 
 const SHORT_NAMES: Profile = Profile { longest_user_name: 8, ..PLAIN };
 const TOO_LONG: &str = "ada-lovelace";
+const RENAME: &str = "select postrider.put_account('7', 'eve', null)";
+
+async fn count_failed(world: &ScimFixture) -> i64 {
+    world.database.scalar("select count(*) from postrider.deliveries where status = 'failed'").await
+}
+
+fn user_names(site: &Imitated) -> Vec<String> {
+    site.mock.everything().users.into_values().map(|(name, ..)| name).collect()
+}
+
+/// A destination that has the user ada, and answers with `status` to each request that names zoe.
+async fn refusing_zoe(status: &'static str) -> Imitated {
+    let mock = Mock::new(PLAIN);
+    let Behind::Script(script) = mock.behind() else { panic!("a script") };
+    let behind = Behind::Script(Arc::new(move |request: &Request| {
+        if request.body.to_string().contains("zoe") { (status.into(), String::new()) } else { script(request) }
+    }));
+    let site = Imitated::behind(behind, mock).await;
+    site.world.database.execute("select postrider.put_account('7', 'ada', null)").await;
+    site.world.deliver().await;
+    site.front.requests();
+    site
+}
+
+/// Starts the subsystem with a backoff that practically never ends within a test.
+async fn start_with_long_backoff(world: &ScimFixture) -> Subsystem {
+    let engine = EngineConfig { backoff: Backoff { first: Scim::MAX_AGE, cap: Scim::MAX_AGE }, ..patient_engine() };
+    let channels = Channels::new(vec![Arc::new(world.channel()) as Arc<dyn Channel>]).unwrap();
+    let config = SubsystemConfig { engine, ..SubsystemConfig::default() };
+    Subsystem::spawn(world.database.options(), channels, config).await.unwrap()
+}
+
+/// Waits until one delivery is in a backoff and no wake is left, and returns the number of its attempts.
+async fn attempts_in_backoff(world: &ScimFixture) -> i32 {
+    let attempts = "select max(attempt) from postrider.deliveries
+                     where status = 'pending' and claim_token is null and due_at > now()
+                       and not exists (select from postrider.delivery_wakes)";
+    let attempts = async || world.database.scalar::<Option<i32>>(attempts).await;
+    eventually(SOON, "the head is in a backoff", async || attempts().await.is_some()).await;
+    attempts().await.unwrap()
+}
+
+#[tokio::test]
+async fn a_refused_change_blocks_nothing_and_only_the_latest_failure_stays() {
+    let site = refusing_zoe("400 Bad Request").await;
+    let world = &site.world;
+    for name in ["zoe", "zoey"] {
+        world.database.execute(&format!("select postrider.put_account('7', '{name}', null)")).await;
+        world.deliver().await;
+    }
+    assert_eq!(world.ends().await[1..], ["cancelled superseded", "failed 400"]);
+    assert_eq!(world.database.scalar::<i64>("select count(*) from postrider.delivery_orderings").await, 0);
+
+    world.database.execute(RENAME).await;
+    world.deliver().await;
+    assert_eq!((user_names(&site), count_failed(world).await), (vec!["eve".to_owned()], 0));
+    assert_keys_are_sound(world).await;
+}
+
+#[tokio::test]
+async fn an_expired_change_blocks_nothing_even_while_a_host_has_locked_the_key() {
+    let site = refusing_zoe("400 Bad Request").await;
+    let world = &site.world;
+    let expired = "select postrider.put_account('7', 'zoe', null);
+                   update postrider.deliveries set status_since = now() - interval '25 h'";
+    world.database.execute(expired).await;
+    world.database.execute(RENAME).await;
+    let mut host = world.pool().begin().await.unwrap();
+    sqlx::raw_sql("select postrider.put_account('7', 'ida', null)").execute(&mut *host).await.unwrap();
+
+    world.deliver().await;
+    assert_eq!(user_names(&site), ["eve"]);
+    assert_eq!(world.ends().await[1..], ["cancelled superseded", "succeeded"]);
+    host.commit().await.unwrap();
+    world.deliver().await;
+    assert_eq!(user_names(&site), ["ida"]);
+    assert_keys_are_sound(world).await;
+}
+
+#[tokio::test]
+async fn each_change_from_sql_or_rust_ends_a_backoff_once() {
+    let site = refusing_zoe("500 Oops").await;
+    let world = &site.world;
+    let subsystem = start_with_long_backoff(world).await;
+    for n in 1..=4 {
+        world.database.execute(&format!("select postrider.put_account('7', 'zoe{n}', null)")).await;
+        assert_eq!(attempts_in_backoff(world).await, n);
+    }
+
+    let ada = world.database.scalar("select id from postrider_identity.accounts").await;
+    world.change(ada, "update postrider_identity.accounts set handle = 'eve' where id = $1").await;
+    world.settled().await;
+    subsystem.shut_down().await;
+    assert_eq!(user_names(&site), ["eve"]);
+    assert_keys_are_sound(world).await;
+}
+
+/// A lease by hand stands for the attempt, which has read the state before the change.
+#[tokio::test]
+async fn a_change_during_an_attempt_waits_for_it_and_ends_its_backoff_or_deferral() {
+    for error in ["500", "waiting_for_members"] {
+        let site = refusing_zoe("500 Oops").await;
+        let world = &site.world;
+        let lease = "select postrider.put_account('7', 'zoe', null);
+                     update postrider.deliveries set claim_token = gen_random_uuid(), attempt = 1, due_at = now() + interval '1 h'
+                      where status = 'pending'";
+        world.database.execute(lease).await;
+        world.database.execute(RENAME).await;
+
+        let subsystem = start_with_long_backoff(world).await;
+        let is_put_off = "select exists (select from postrider.delivery_wakes where due_at > now())";
+        eventually(SOON, "a claim has seen the change", async || world.database.scalar(is_put_off).await).await;
+        assert_eq!(site.front.lines(), [""; 0]);
+
+        let outcome = format!(
+            "update postrider.deliveries set claim_token = null, ready_at = due_at, last_error = '{error}'
+              where claim_token is not null"
+        );
+        world.database.execute(&outcome).await;
+        world.settled().await;
+        subsystem.shut_down().await;
+        assert_eq!(user_names(&site), ["eve"]);
+    }
+}
+
+#[tokio::test]
+async fn a_host_neither_waits_for_a_locked_head_nor_loses_its_change_behind_it() {
+    let site = refusing_zoe("500 Oops").await;
+    let world = &site.world;
+    let subsystem = start_with_long_backoff(world).await;
+    world.database.execute("select postrider.put_account('7', 'zoe', null)").await;
+    attempts_in_backoff(world).await;
+
+    let mut operator = world.pool().begin().await.unwrap();
+    let lock = "update postrider.deliveries set metadata = null where status = 'pending'";
+    sqlx::raw_sql(lock).execute(&mut *operator).await.unwrap();
+    let change = format!("begin isolation level repeatable read; set local lock_timeout = '50ms'; {RENAME}; commit");
+    world.database.execute(&change).await;
+    let is_put_off = "select exists (select from postrider.delivery_wakes where due_at > now())";
+    eventually(SOON, "a claim has seen the change", async || world.database.scalar(is_put_off).await).await;
+
+    operator.commit().await.unwrap();
+    world.settled().await;
+    subsystem.shut_down().await;
+    assert_eq!(user_names(&site), ["eve"]);
+}
+
+#[tokio::test]
+async fn a_change_does_not_end_a_retry_after() {
+    let site = refusing_zoe("429 Too Many Requests\r\nRetry-After: 600").await;
+    let world = &site.world;
+    let subsystem = start_with_long_backoff(world).await;
+    world.database.execute("select postrider.put_account('7', 'zoe', null)").await;
+    attempts_in_backoff(world).await;
+
+    world.database.execute(RENAME).await;
+    assert_eq!(attempts_in_backoff(world).await, 1);
+    subsystem.shut_down().await;
+    let waits = "select due_at between now() + interval '8 min' and now() + interval '10 min'
+                   from postrider.deliveries where status = 'pending' and claimable";
+    assert!(world.database.scalar::<bool>(waits).await);
+}
+
+#[tokio::test]
+async fn a_member_whose_creation_is_retried_keeps_no_joiner_out() {
+    let site = refusing_zoe("500 Oops").await;
+    let world = &site.world;
+    let subsystem = start_with_long_backoff(world).await;
+    world.database.execute("select postrider.put_account('8', 'zoe', null)").await;
+    attempts_in_backoff(world).await;
+
+    let join =
+        "select postrider.put_group('g', 'Staff'), postrider.put_member('g', '8'), postrider.put_member('g', '7')";
+    world.database.execute(join).await;
+    let has_ada = async || !site.mock.named("Staff").is_null() && site.mock.members("Staff") == ["ada"];
+    eventually(SOON, "the group has the other member", has_ada).await;
+    subsystem.shut_down().await;
+}
 
 #[tokio::test]
 async fn a_refused_account_holds_up_only_itself_and_joins_its_group_once_it_is_there() {
@@ -36,23 +216,23 @@ async fn a_refused_account_holds_up_only_itself_and_joins_its_group_once_it_is_t
     let subsystem = world.start().await;
     let is_there = async || mock.named("Staff")["members"].as_array().is_some_and(|members| members.len() == 1);
     eventually(SOON, "the group is there without the refused account", is_there).await;
-    world.change(long, "update postrider_identity.accounts set handle = 'ada' where id = $1").await;
     world.change(ben, "update postrider_identity.accounts set handle = 'bob' where id = $1").await;
     eventually(SOON, "another account goes on", async || !mock.named("bob").is_null()).await;
-    assert!(mock.named("ada").is_null(), "its later change waits behind the refused one");
-
+    world.settled().await;
     let failed = world.rows().await.into_iter().find(|row| row.status == "failed").unwrap();
     let connection = &mut world.database.connect().await;
-    let mut state = async || queue::owner_state(connection, &Scim::channel_name(), &failed.owner).await.unwrap();
-    eventually(SOON, "the two of the refused account are left", async || state().await.unfinished == 2).await;
-    assert_eq!((state().await.failed, state().await.first), (1, Some(failed.id)));
-    queue::retry(connection, DeliveryId::from_uuid(failed.id), &Operator::new("olga").unwrap()).await.unwrap();
+    let state = queue::owner_state(connection, &Scim::channel_name(), &failed.owner).await.unwrap();
+    assert_eq!((state.unfinished, state.failed, state.first), (1, 1, Some(failed.id)));
+
+    world.change(long, "update postrider_identity.accounts set handle = 'ada' where id = $1").await;
     let has_both = async || mock.everything() == world.everything().await;
     eventually(SOON, "the group has both", has_both).await;
+    world.settled().await;
+    assert_eq!(count_failed(&world).await, 0, "the creation has replaced the failure");
     subsystem.shut_down().await;
 }
 
-/// The destination takes no users until it is let go.
+/// The destination limits its rate, and takes no users until it is let go.
 #[tokio::test]
 async fn a_group_waits_for_its_members_without_attempts() {
     let (world, mock, open) = (ScimFixture::new().await, Mock::new(PLAIN), Arc::new(AtomicBool::new(false)));
@@ -61,7 +241,7 @@ async fn a_group_waits_for_its_members_without_attempts() {
     let front = world
         .front(Behind::Script(Arc::new(move |request: &Request| {
             let closed = request.line().starts_with("POST /v2/Users") && !is_open.load(Ordering::Relaxed);
-            if closed { ("503 Service Unavailable".into(), String::new()) } else { script(request) }
+            if closed { ("429 Too Many Requests".into(), String::new()) } else { script(request) }
         })))
         .await;
     world.destination("app", &front.url()).await;
@@ -76,6 +256,10 @@ async fn a_group_waits_for_its_members_without_attempts() {
         (group.last_error.as_deref(), group.attempts) == (Some("waiting_for_members"), 0)
     })
     .await;
+    let limited = async || front.lines().contains(&"POST /v2/Users".to_owned());
+    for _ in 0..10 {
+        eventually(SOON, "the user is tried again", limited).await;
+    }
     assert!(mock.named("Staff").is_null());
     open.store(true, Ordering::Relaxed);
     world.settled().await;

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use postrider::channels::ssf::StreamStatus;
+use postrider::channels::ssf::{StreamStatus, SubjectClaim};
 use postrider::identity::{AccountId, StreamId, remove_stream, request_stream_verification};
 use postrider::queue::{self, audit};
 use postrider_actors::{AuditPolicy, DeliveryId};
 use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, PgConnection, Row};
 
-use crate::ssf::fixture::{SOON, SsfFixture, bodies, claims};
+use crate::ssf::fixture::{SOON, SsfFixture, bodies, claims, push};
 use support::eventually;
 use support::outbound::{Receiver, Step, http};
 
@@ -180,21 +180,60 @@ async fn an_accounts_events_stay_in_order_whichever_release_recorded_them() {
     assert_eq!(audited.findings, []);
 }
 
-/// An earlier release has left a refused token at the head of its key, for longer than the next one may wait.
+/// An earlier release has left a refused token at the head of its key, for longer than its retention. The trigger
+/// does not see that failure, because the row has another channel meanwhile.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_token_that_is_retried_and_refused_again_gives_the_later_ones_a_new_maximum_age() {
+async fn cleanup_frees_a_key_that_an_earlier_release_left_blocked_and_gives_its_tokens_a_new_maximum_age() {
     let world = SsfFixture::new().await;
-    let receiver = world.answering(&["400 Bad Request", "202 Accepted"]).await;
+    let receiver = world.answering(&["202 Accepted"]).await;
     let stream = world.pushing("rp", &receiver).await;
     world.sign_out().await;
-    world.sign_out().await;
-    let blocked = "update postrider.deliveries
-                      set status_since = now() - interval '2 days', attempt = claimable::integer,
-                          status = case when claimable then 'failed' else status end";
+    let later = world.sign_out().await;
+    let blocked = "update postrider.deliveries set channel = 'earlier', status_since = now() - interval '31 days';
+                   update postrider.deliveries set status = 'failed', attempt = 1 where claimable;
+                   update postrider.deliveries set channel = 'ssf_push'";
     world.database.execute(blocked).await;
-    let (head, by) = (DeliveryId::from_uuid(world.rows(stream).await[0].id), queue::Operator::new("night").unwrap());
-    queue::retry(&mut world.database.connect().await, head, &by).await.unwrap();
+    assert!(world.rows(stream).await[0].ordering_key.is_some());
+
     let subsystem = world.start().await;
-    world.come_to(stream, &[("failed", Some("400")), ("succeeded", None)]).await;
+    world.come_to(stream, &[("succeeded", None)]).await;
     subsystem.shut_down().await;
+    assert_eq!(told(&receiver), [later.to_string()]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_expired_token_holds_back_nothing() {
+    let world = SsfFixture::new().await;
+    let receiver = world.answering(&["202 Accepted"]).await;
+    let stream = world.pushing("rp", &receiver).await;
+    world.sign_out().await;
+    world.database.execute("update postrider.deliveries set status_since = now() - interval '25 h'").await;
+    let later = world.sign_out().await;
+
+    let subsystem = world.start().await;
+    world.come_to(stream, &[("failed", Some("expired")), ("succeeded", None)]).await;
+    subsystem.shut_down().await;
+    assert_eq!(told(&receiver), [later.to_string()]);
+}
+
+/// Both tokens are retried before Ada is disabled, so no plan could have left hers out.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_retried_enabling_is_not_sent_after_a_later_disabling() {
+    let world = SsfFixture::new().await;
+    let receiver = world.answering(&["202 Accepted"]).await;
+    let stream = world.telling_all("rp", push(&receiver, "/events"), SubjectClaim::default()).await;
+    let refused = "select postrider.tell_streams('account-enabled', 'ada', email => 'ada@a.example');
+                   select postrider.tell_streams('account-enabled', 'ben', email => 'ben@a.example');
+                   update postrider.deliveries set status = 'failed', last_error = '400', attempt = 1";
+    world.database.execute(refused).await;
+    let by = queue::Operator::new("night").unwrap();
+    for row in world.rows(stream).await {
+        queue::retry(&mut world.database.connect().await, DeliveryId::from_uuid(row.id), &by).await.unwrap();
+    }
+    world.database.execute("select postrider.tell_streams('account-disabled', 'ada', email => 'ada@a.example')").await;
+
+    let subsystem = world.start().await;
+    world.come_to(stream, &[("cancelled", Some("superseded")), ("succeeded", None), ("succeeded", None)]).await;
+    subsystem.shut_down().await;
+    assert_eq!(told(&receiver).len(), 2);
 }

@@ -82,6 +82,8 @@ impl Host {
         sqlx::query(erasure).execute(&mut *connection).await.unwrap();
         let replaced = "insert into postrider.postponed_cancels (delivery) values (gen_random_uuid())";
         sqlx::query(replaced).execute(&mut *connection).await.unwrap();
+        let wake = "insert into postrider.delivery_wakes (channel, ordering_key, ordinal) values ('scim', 'gone', 2)";
+        sqlx::query(wake).execute(&mut *connection).await.unwrap();
         let budget = "insert into postrider.relay_budgets (relay) values ('smtps://relay.example:465')";
         sqlx::query(budget).execute(&mut *connection).await.unwrap();
         let plan = "insert into postrider.operator_plans values (gen_random_uuid(), 'retry', now(), uuid_send(gen_random_uuid()), 1)";

@@ -4,6 +4,7 @@ select postrider.account_id('Ida'::label), postrider.account_id('0000000A-0000-0
 select postrider.group_id('Ida'::label), postrider.name_digest('Ida'::label), postrider.computed_md5('Ida')
 select postrider.mail_owner(null, 'Ida@rcpt.example'::label), postrider.mail_address('Ida <Ida@rcpt.example>'::label)
 select postrider.built_in_max_age('email'::label), postrider.built_in_max_age('EMAIL'::label) as other, postrider.built_in_channels()
+select postrider.sends_current_state('scim'::label), postrider.sends_current_state('SCIM'::label) as other
 select postrider.read_traceparent('00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01'::label)
 select postrider.try_call('select to_jsonb($1[1] = $1[2])', array['Ida'::label::text, 'ida'])
 select pg_catalog.cardinality(postrider.with_attempt(null, 1, 5, 'retried'::label, 'ab12cd34', '503', 503::smallint))
@@ -105,6 +106,8 @@ delete from postrider.delivery_holds
 update postrider_identity.oidc_clients set backchannel_logout_uri = 'https://shop.example/3'::label
 insert into postrider.deliveries (id, event_id, channel, owner, destination, payload) values ('00000000000000000000000000000006', postrider.new_id(), 'email', 'ida', 'there', '{"message": {"sealed": "AQ=="}}')
 update postrider.deliveries set status = 'failed' where ctid = host.row_of('00000000000000000000000000000006')
+insert into postrider.deliveries (id, event_id, channel, owner, destination, payload, ordering_key, ordinal) select '00000000000000000000000000000007', postrider.new_id(), 'scim', 'ida', 'there', '{}', 'Ida', last_ordinal from postrider.draw_ordinals('scim', 'Ida'::label, 1)
+update postrider.deliveries set status = 'failed' where ctid = host.row_of('00000000000000000000000000000007')
 update postrider.erasures set due_at = '2020-01-01Z'
 select postrider.erase_overdue(10)
 select postrider.erase_secret('00000000000000000000000000000006') is null, postrider.without_secret('{"message": {"sealed": "AQ=="}}')

@@ -438,7 +438,7 @@ async fn make_due_keeps_the_delay_of_a_message_that_was_replaced_and_then_retrie
 }
 
 /// Each case is a subject with its events. A mark behind an event says how it has ended, and no mark that it arrived:
-/// `!` refused, `~` refused eight days ago, `#` expired at the head of its key, `.` still waiting.
+/// `!` refused, `~` refused eight days ago, `#` expired, `.` still waiting.
 #[tokio::test]
 async fn a_retry_leaves_out_a_security_event_about_an_account_whose_state_has_changed_again() {
     let site = ApiServer::new().await;
@@ -458,7 +458,7 @@ async fn a_retry_leaves_out_a_security_event_about_an_account_whose_state_has_ch
         ("revoked", "session-revoked! account-disabled", "session-revoked"),
         ("successor-deleted", "account-enabled~", ""),
         ("old-leaver", "account-disabled~", "account-disabled"),
-        ("blocked", "account-enabled# account-disabled.", "account-enabled account-disabled"),
+        ("expired", "account-enabled# account-disabled.", "account-disabled"),
     ];
     for (subject, events, _) in cases {
         for marked in events.split(' ') {
@@ -488,7 +488,7 @@ async fn a_retry_leaves_out_a_security_event_about_an_account_whose_state_has_ch
     .await;
 
     let retried = site.run(&["deliveries", "retry", "--channel", "ssf_push", "--yes"]).await;
-    assert!(retried.stderr.contains("left out: Replaced: 5."), "{retried:?}");
+    assert!(retried.stderr.contains("left out: Replaced: 6."), "{retried:?}");
     for (subject, _, expected) in cases {
         let waiting = "select string_agg(metadata ->> 'reference', ' ' order by id) from postrider.deliveries";
         let waiting = site.sql(&format!("{waiting} where status = 'pending' and subject = '{subject}'")).await;
