@@ -48,6 +48,16 @@ pub async fn make_due(pool: &PgPool, deliveries: &[Uuid]) {
     sqlx::query(update).bind(deliveries).execute(pool).await.unwrap();
 }
 
+/// Runs `read` while the pending deliveries look so many seconds older. Warnings leave out a change that is new.
+pub async fn with_older_deliveries<T>(pool: &PgPool, seconds: u64, read: impl Future<Output = T>) -> T {
+    let shift =
+        "update postrider.deliveries set created_at = created_at + $1 * interval '1 s' where status = 'pending'";
+    sqlx::query(shift).bind(-(seconds as f64)).execute(pool).await.unwrap();
+    let found = read.await;
+    sqlx::query(shift).bind(seconds as f64).execute(pool).await.unwrap();
+    found
+}
+
 /// Ages the times that attempts store of their requests.
 #[derive(Default)]
 pub struct RequestTimes {
@@ -59,23 +69,22 @@ pub struct RequestTimes {
 impl RequestTimes {
     /// Call it before each attempt. Real time that has passed since the last call does not count.
     pub async fn advance_to(&mut self, pool: &PgPool, now: u64) {
-        let links = "with clock as (select floor(extract(epoch from now()))::bigint as now),
-                     moved as (
-                         update postrider_identity.scim_links l
-                            set revocation = l.revocation || jsonb_build_object('accepted_at',
-                                    clock.now - $2 - greatest($1 - (l.revocation ->> 'accepted_at')::bigint, 0))
-                           from clock
-                          where l.revocation ->> 'accepted_at' is not null and (clock.now <> $1 or $2 > 0))
-                     select clock.now, to_regclass('postrider_identity.scim_creations') is not null from clock";
+        let update = "with clock as (
+                 select now, now <> $1 or $2 > 0 as has_moved from floor(extract(epoch from now())) as now),
+             links as (
+                 update postrider_identity.scim_links l
+                    set revocation = l.revocation || jsonb_build_object(
+                            'accepted_at', clock.now - $2 - greatest($1 - (l.revocation ->> 'accepted_at')::bigint, 0))
+                   from clock
+                  where clock.has_moved and l.revocation ->> 'accepted_at' is not null),
+             creations as (
+                 update postrider_identity.scim_creations c
+                    set sent_at = to_timestamp(clock.now - $2) - greatest(to_timestamp($1) - c.sent_at, interval '0')
+                   from clock
+                  where clock.has_moved)
+             select clock.now::bigint from clock";
         let passed = (now - self.simulated_time) as i64;
-        let (real_time, has_creations): (i64, bool) =
-            sqlx::query_as(links).bind(self.real_time).bind(passed).fetch_one(pool).await.unwrap();
-
-        if has_creations && (real_time != self.real_time || passed > 0) {
-            let creations = "update postrider_identity.scim_creations
-                                set sent_at = to_timestamp($3 - $2) - greatest(to_timestamp($1) - sent_at, interval '0')";
-            sqlx::query(creations).bind(self.real_time).bind(passed).bind(real_time).execute(pool).await.unwrap();
-        }
+        let real_time = sqlx::query_scalar(update).bind(self.real_time).bind(passed).fetch_one(pool).await.unwrap();
         *self = Self { real_time, simulated_time: now };
     }
 }

@@ -39,6 +39,8 @@ pub enum Change {
     NewUserName(Subject),
     NewFamilyName(Subject),
     NewAddress(Subject),
+    /// A person or group gets its first names and address again.
+    Reset(Subject),
     Disable(Subject),
     DisableWithoutAddress(Subject),
     Enable(Subject),
@@ -55,6 +57,12 @@ pub struct Person {
     pub family_name: String,
     pub address: Option<String>,
     pub is_active: bool,
+}
+
+impl Person {
+    fn new(who: Subject) -> Self {
+        Self { user_name: who.into(), family_name: "Kern".into(), address: Some(address(who, 0)), is_active: true }
+    }
 }
 
 pub struct Group {
@@ -85,6 +93,12 @@ impl Host {
             Change::NewUserName(who) => self.edit(who, |person| person.user_name = format!("{who}{number}")),
             Change::NewFamilyName(who) => self.edit(who, |person| person.family_name = format!("Kern{number}")),
             Change::NewAddress(who) => self.edit(who, |person| person.address = Some(address(who, number))),
+            Change::Reset(group) if GROUPS.contains(&group) => self.rename_group(group, group.to_owned()),
+            Change::Reset(who) => {
+                self.edit(who, |person| *person = Person { is_active: person.is_active, ..Person::new(who) })
+            }
+            Change::Disable(who) if !self.is_active(who) => None,
+            Change::Enable(who) if self.is_active(who) => None,
             Change::Disable(who) => self.edit(who, |person| person.is_active = false),
             Change::Enable(who) => self.edit(who, |person| person.is_active = true),
             Change::DisableWithoutAddress(who) => self.edit(who, |person| {
@@ -105,10 +119,7 @@ impl Host {
                 self.groups.insert(group, Group { name: group.to_owned(), members: BTreeSet::new() });
                 Some(format!("select postrider.put_group('id-{group}', '{group}');"))
             }
-            Change::RenameGroup(group) => {
-                self.groups.get_mut(group)?.name = format!("{group}{number}");
-                Some(format!("select postrider.put_group('id-{group}', '{group}{number}');"))
-            }
+            Change::RenameGroup(group) => self.rename_group(group, format!("{group}{number}")),
             Change::DeleteGroup(group) => {
                 self.groups.remove(group)?;
                 self.removed.insert(group);
@@ -150,7 +161,11 @@ impl Host {
             Change::Join(who, group) => vec![Change::Leave(who, group)],
             Change::Leave(who, group) => vec![Change::Join(who, group)],
             Change::Enable(who) => vec![Change::Disable(who)],
-            _ => Vec::new(),
+            Change::NewUserName(subject)
+            | Change::NewFamilyName(subject)
+            | Change::NewAddress(subject)
+            | Change::RenameGroup(subject) => vec![Change::Reset(subject)],
+            Change::HireCrowd(_) | Change::Reset(_) => Vec::new(),
         }
     }
 
@@ -163,9 +178,14 @@ impl Host {
             return None;
         }
         self.removed.remove(who);
-        let address = Some(address(who, 0));
-        self.people.insert(who, Person { user_name: who.into(), family_name: "Kern".into(), address, is_active: true });
+        self.people.insert(who, Person::new(who));
         self.edit(who, |_| ())
+    }
+
+    fn rename_group(&mut self, group: Subject, name: String) -> Option<String> {
+        let call = format!("select postrider.put_group('id-{group}', '{name}');");
+        self.groups.get_mut(group)?.name = name;
+        Some(call)
     }
 
     fn edit(&mut self, who: Subject, edit: impl FnOnce(&mut Person)) -> Option<String> {

@@ -1,6 +1,6 @@
 //! Short stories of single faults, so that no change of the seeds' worlds can lose them.
 
-use super::destination::{Defect, Fault, Outage};
+use super::destination::{self, Fault};
 use super::host::Change::*;
 use super::host::Subject;
 use super::judge::Violation;
@@ -38,12 +38,12 @@ async fn assert_no_violation(quirks: &[Quirk], steps: &[Step]) {
     assert_eq!(score.violations, [], "\n{journal}");
 }
 
-const fn outage(fault: Fault, spared_requests: u64, seconds: u64) -> Step {
-    Step::Outage(Outage { fault, spared_requests, max_requests: None, seconds })
+const fn outage(fault: Fault, max_requests: Option<u64>, seconds: u64) -> Step {
+    Outage(destination::Outage { fault, spared_requests: 0, max_requests, seconds })
 }
 
 const fn lasting_defect(subject: Subject, spares_access: bool) -> Step {
-    Step::Defect(Defect { subject, spares_access, seconds: u64::MAX })
+    Defect(destination::Defect { subject, spares_access, seconds: u64::MAX })
 }
 
 #[tokio::test]
@@ -143,7 +143,7 @@ async fn an_account_that_gets_500_keeps_no_other_person_out_of_its_group() {
 
 #[tokio::test]
 async fn a_leaver_is_named_while_her_revocation_is_retried() {
-    assert_no_violation(&[], &[outage(Fault::Unavailable, 0, 1000), Host(Disable("cyd")), Pass(300)]).await;
+    assert_no_violation(&[], &[outage(Fault::Unavailable, None, 1000), Host(Disable("cyd")), Pass(300)]).await;
 }
 
 #[tokio::test]
@@ -159,7 +159,7 @@ async fn a_leaver_whose_revocation_expires_unsent_is_named() {
 
 #[tokio::test]
 async fn a_retry_sends_no_attribute_that_the_change_has_not_touched() {
-    let steps = [outage(Fault::Unavailable, 0, 5), Host(NewFamilyName("cyd"))];
+    let steps = [outage(Fault::Unavailable, None, 5), Host(NewFamilyName("cyd"))];
     assert_converges(&[StoresNoAddresses, IsPinnedToPatch], &steps).await;
 }
 
@@ -190,4 +190,28 @@ async fn a_put_keeps_the_attributes_and_members_of_the_destination() {
 async fn a_group_of_the_destination_is_not_linked_by_its_name() {
     let steps = [AddGroupNamesake("weavers"), Host(FoundGroup("weavers")), Host(Join("cyd", "weavers"))];
     assert_converges_except(&["weavers"], &[], &steps).await;
+}
+
+#[tokio::test]
+async fn an_attribute_that_returns_after_a_restart_of_the_database_is_sent_again() {
+    let restart = Interrupt(Interruption::DatabaseRestart, 0);
+    assert_converges(&[], &[restart, Host(NewFamilyName("cyd")), Pass(0), Host(Reset("cyd"))]).await;
+}
+
+#[tokio::test]
+async fn a_leaver_whom_a_restore_returns_to_a_group_that_was_renamed_there_is_named() {
+    let steps = [RenameGroupThere("millers"), BackUp, Host(Leave("bea", "millers")), Pass(60), Restore];
+    assert_no_violation(&[HasNoExternalId, NumbersIds], &steps).await;
+}
+
+#[tokio::test]
+async fn a_leaver_whom_a_restore_returns_to_a_group_with_its_former_name_is_named() {
+    let steps = [BackUp, Host(RenameGroup("millers")), Host(Leave("bea", "millers")), Pass(60), Restore];
+    assert_no_violation(&[HasNoExternalId, NumbersIds], &steps).await;
+}
+
+#[tokio::test]
+async fn a_join_that_only_a_proxy_has_confirmed_twice_is_sent_again() {
+    let proxy = outage(Fault::Empty200, Some(2), 5);
+    assert_converges(&[ConfirmsWithEmpty200], &[proxy, Host(Join("cyd", "millers"))]).await;
 }

@@ -57,10 +57,12 @@ impl Reports {
     }
 
     pub fn names(&self, Access { who, group }: Access, host: &Host) -> bool {
-        // The name of a deleted group stands for all its members.
-        let is_deleted = group.is_some_and(|group| host.removed.contains(group));
+        // The name of a deleted group stands for all its members. So does that of a group whose resource may be
+        // another's by now, because no client can know who is in the right one.
+        let is_in_doubt = |group| self.troubles_of(group).any(|trouble| trouble.error == "unproven_link");
+        let stands_for_all = group.is_some_and(|group| host.removed.contains(group) || is_in_doubt(group));
         self.mentions.contains(&Mention { who: Some(who), group })
-            || (is_deleted && self.mentions.contains(&Mention { who: None, group }))
+            || (stands_for_all && self.mentions.contains(&Mention { who: None, group }))
     }
 
     pub fn troubles_of(&self, subject: Subject) -> impl Iterator<Item = &Trouble> {

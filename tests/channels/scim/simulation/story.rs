@@ -210,8 +210,8 @@ impl Author {
     /// The host often undoes a change soon: within the lag of reads, a backoff or a lease.
     fn add_changes(&mut self) {
         let opposite = self.add_change();
-        if self.rng.percent_chance(45) {
-            self.steps.push(Step::Pass(self.rng.choose(&[0, 0, 5, 10, 30])));
+        if self.rng.percent_chance(55) {
+            self.steps.push(Step::Pass(self.rng.choose(&[0, 0, 0, 5, 10, 30])));
             for change in opposite {
                 self.try_change(change);
             }
@@ -227,14 +227,14 @@ impl Author {
             let who = self.rng.choose(&PEOPLE);
             let is_large = self.kind.has_large_group && self.rng.percent_chance(50);
             let group = if is_large { GROUPS[0] } else { self.rng.choose(&GROUPS) };
-            let change = match self.rng.below(26) {
+            let change = match self.rng.below(28) {
                 0 | 24 | 25 => Change::Hire(who),
                 1 => Change::NewUserName(who),
                 2 => Change::NewFamilyName(who),
                 3 => Change::NewAddress(who),
                 4 | 5 => Change::Disable(who),
                 6 => Change::DisableWithoutAddress(who),
-                7 => Change::Enable(who),
+                7 | 26 | 27 => Change::Enable(who),
                 8 | 9 => Change::Delete(who),
                 10 => Change::RenameGroup(group),
                 11 => self.rng.choose(&[Change::FoundGroup(group), Change::DeleteGroup(group)]),
@@ -277,7 +277,7 @@ impl Author {
 
     fn maybe_add_interruption(&mut self) {
         if self.kind.has_outages && self.rng.percent_chance(self.kind.interruption_percent) {
-            self.steps.push(Step::Interrupt(self.rng.choose(&Interruption::ALL), self.rng.choose(&[0, 0, 0, 1, 2])));
+            self.steps.push(Step::Interrupt(self.rng.choose(&Interruption::ALL), self.rng.choose(&[0, 0, 0, 0, 1, 2])));
         }
     }
 

@@ -12,6 +12,7 @@ use postrider::receivers;
 use postrider_actors::DeliveryId;
 use serde_json::{Value, json};
 
+use super::clock::with_older_deliveries;
 use super::destination::{Destination, Fault};
 use super::host::{Change, Host, Subject};
 use super::judge::{Allowances, Moment, OWN_DOMAIN, OWN_GROUP_STEM, Score, Violation};
@@ -133,12 +134,18 @@ impl World<'_> {
         self.stage.fixture.database.execute(&calls).await;
 
         self.allowances.access.retain(|access| !access.is_wanted(&self.host));
+        if let Change::Hire(subject) | Change::FoundGroup(subject) = change {
+            self.allowances.subjects.remove(subject);
+        }
         self.own_members.retain(|(group, _)| self.host.groups.contains_key(group));
     }
 
     async fn pass(&mut self, seconds: u64) {
         let run = self.sender.run_for(seconds).await;
-        self.allowances.subjects.retain(|subject| !run.attempted.contains(subject));
+        // A deletion that the operator has cancelled need not be tried again.
+        self.allowances
+            .subjects
+            .retain(|subject| !run.attempted.contains(subject) || self.host.removed.contains(subject));
 
         // The host changes nothing meanwhile, so each attempt has read this state.
         let created = take(&mut self.destination().created);
@@ -146,7 +153,7 @@ impl World<'_> {
         let mut found: Vec<_> = leavers.map(Violation::CreatedLeaver).chain(run.violations).collect();
 
         if seconds >= PAUSE_BEFORE_JUDGING {
-            let reports = self.read_reports().await;
+            let reports = with_older_deliveries(self.stage.fixture.pool(), seconds, self.read_reports()).await;
             found.extend(self.moment(&self.destination(), &reports).find_violations());
         }
         for violation in found {
