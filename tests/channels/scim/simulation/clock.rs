@@ -43,8 +43,10 @@ pub async fn end_wait_at(pool: &PgPool, delivery: Uuid, time: u64) {
     sqlx::query(update).bind(delivery).bind(FAR_FUTURE + time as i64).execute(pool).await.unwrap();
 }
 
+/// Makes all wakes due as well, because the queue puts them off by the real clock while a lease lasts.
 pub async fn make_due(pool: &PgPool, deliveries: &[Uuid]) {
-    let update = "update postrider.deliveries set due_at = now(), ready_at = now() where id = any ($1)";
+    let update = "with wakes as (update postrider.delivery_wakes set due_at = now() where due_at > now())
+                  update postrider.deliveries set due_at = now(), ready_at = now() where id = any ($1)";
     sqlx::query(update).bind(deliveries).execute(pool).await.unwrap();
 }
 

@@ -10,7 +10,7 @@ pub type Subject = &'static str;
 pub const PEOPLE: [Subject; 8] = ["ada", "bea", "cyd", "dov", "eli", "fay", "gus", "hal"];
 pub const GROUPS: [Subject; 3] = ["millers", "bakers", "weavers"];
 
-/// People who only make a group larger than 100. Their names have no digits.
+/// People who only make a group larger than 100. A digit would not be part of such a name.
 static CROWD: LazyLock<Vec<String>> = LazyLock::new(|| {
     let names = ('a'..='k').flat_map(|first| ('a'..='j').map(move |second| format!("extra{first}{second}")));
     names.take(101).collect()

@@ -26,7 +26,7 @@ pub enum Violation {
         who: Subject,
         group: Option<Subject>,
     },
-    /// The same for an attribute, or for the existence of a group.
+    /// An attribute, or the existence of a group, is out of date without such a delivery.
     Stale {
         subject: Subject,
         attribute: &'static str,

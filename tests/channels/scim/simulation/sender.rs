@@ -35,7 +35,7 @@ const MAX_SECONDS_BEFORE_ATTEMPT: u64 = 70;
 const MAX_ATTEMPTS: usize = 1500;
 const SLOTS: NonZeroUsize = NonZeroUsize::new(200).unwrap();
 
-/// What happens to an attempt right after the destination has carried out one of its writes.
+/// A fault that hits an attempt right after the destination has carried out one of its writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Interruption {
     /// The process dies. It stores nothing more, and its lease lapses.
@@ -191,9 +191,7 @@ impl<'a> Sender<'a> {
             }
 
             let waiting = Vec::from_iter(due.iter().filter(|row| row.due_at > 0).map(|row| row.id));
-            if !waiting.is_empty() {
-                clock::make_due(self.pool(), &waiting).await;
-            }
+            clock::make_due(self.pool(), &waiting).await;
             let leases = self.claim(due.len()).await;
             if leases.is_empty() {
                 return self.read_pending().await;
