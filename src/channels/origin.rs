@@ -12,26 +12,23 @@
 //! mark, with which any process can end them, except in SCIM. A directory that has itself looked into the reference
 //! tables can end a delivery, too.
 //!
-//! A delivery waits only for a kind of process that has ever sent in its channel. If a site has one kind, that kind
-//! decides: the host may be a wrapper that only records, or one that runs without `serve`.
+//! A host waits for `serve` only if that has ever sent in the channel, because the site may have none. `serve` also
+//! waits for a host that has not sent yet. Such a host may be a wrapper that only records, so `serve` decides about the
+//! accounts that the reference tables have.
 
-use std::collections::BTreeSet;
-use std::sync::Mutex;
 use std::time::Duration;
 
-use postrider_actors::{ChannelName, Lease, Outcome, Reason};
+use postrider_actors::{Lease, Outcome, Reason};
 use serde_json::{Value, json};
 use sqlx::PgConnection;
-use uuid::Uuid;
 
-use crate::identity::reference_lookups;
+use crate::identity::{AccountId, reference_lookups};
 use crate::model::boxed::BoxFuture;
 use crate::model::delivery::metadata::Metadata;
 use crate::model::delivery::{InvalidDelivery, NewDelivery};
 use crate::model::directory::DirectoryTables;
 use crate::model::error_kinds::{LEFT_TO_HOST_ERROR, MISSING_DIRECTORY_ERROR, MISSING_REFERENCE_TABLES_ERROR};
 use crate::model::event::Occurred;
-use crate::model::mutex::IgnorePoison;
 use crate::model::names;
 use crate::queue::{Reads, was_ever_served_from};
 
@@ -43,7 +40,7 @@ pub(crate) fn host_directory_mark() -> Value {
     json!({ "directory": "host" })
 }
 
-fn both_directories_mark() -> Value {
+pub(super) fn both_directories_mark() -> Value {
     json!({ "directory": "both" })
 }
 
@@ -65,41 +62,18 @@ pub(super) fn with_directory_mark(
     }
 }
 
-/// The ids and subjects of those among `deliveries` that [need the host](needs_host_directory).
-pub(super) async fn filter_needing_host_directory(
-    connection: &mut PgConnection,
-    deliveries: &[Uuid],
-) -> Result<Vec<(Uuid, Option<String>)>, sqlx::Error> {
-    sqlx::query_as(
-        "select d.id, d.subject
-           from postrider.deliveries d
-           join postrider.channels c on c.name = d.channel
-          where d.id = any ($1) and d.metadata @> $2 and 'host' = any (c.served_from)",
-    )
-    .bind(deliveries)
-    .bind(host_directory_mark())
-    .persistent(false)
-    .fetch_all(connection)
-    .await
-}
-
-/// Whether the delivery was recorded with a host's directory, and such a host has ever sent in its channel.
-pub(super) async fn needs_host_directory(connection: &mut PgConnection, lease: &Lease) -> Result<bool, sqlx::Error> {
-    static WARNED_CHANNELS: Mutex<BTreeSet<ChannelName>> = Mutex::new(BTreeSet::new());
+/// Whether a mail or an event that the reference tables know nothing of must wait for a host's directory.
+async fn needs_host_directory(connection: &mut PgConnection, lease: &Lease) -> Result<bool, sqlx::Error> {
     if !has_mark(connection, lease, host_directory_mark()).await? {
         return Ok(false);
     }
-    let channel = &lease.delivery.channel;
-    let has_host_sent = was_ever_served_from(connection, channel, DirectoryTables::Host).await?;
-    if !has_host_sent && WARNED_CHANNELS.locked().insert(channel.clone()) {
-        tracing::warn!(
-            %channel,
-            "a service with its own directory records in this channel but has never sent in it, so Postrider's \
-             tables decide; unless that directory wraps ReferenceDirectory, its accounts look deleted, so let the \
-             service send in this channel"
-        );
+    if was_ever_served_from(connection, &lease.delivery.channel, DirectoryTables::Host).await? {
+        return Ok(true);
     }
-    Ok(has_host_sent)
+
+    // The owner of a mail is its account. If the reference tables have that, a wrapper's link has merely ended.
+    let Ok(owner) = lease.delivery.owner.parse() else { return Ok(true) };
+    Ok(!reference_lookups::has_account(connection, AccountId(owner)).await?)
 }
 
 async fn has_mark(connection: &mut PgConnection, lease: &Lease, mark: Value) -> Result<bool, sqlx::Error> {

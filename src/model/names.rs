@@ -1,4 +1,4 @@
-//! The names of the built-in channels, as rows, metrics and the command line use them.
+//! The names of the built-in channels, as rows, metrics and the command line use them, and those of the demo's data.
 
 use postrider_actors::ChannelName;
 
@@ -12,6 +12,9 @@ pub(crate) const WEBHOOK: &str = "webhook";
 
 pub(crate) const BUILT_IN_CHANNELS: &[&str] =
     &[ANNOUNCEMENT, BACKCHANNEL_LOGOUT, EMAIL, SCIM, SSF_POLL, SSF_PUSH, WEBHOOK];
+
+/// The start of the names of all demos' clients, accounts, customers and operators, in every release.
+pub const DEMO_NAME_PREFIX: &str = "postrider-demo-";
 
 /// Parses a name that is a constant in the source code.
 #[track_caller]

@@ -200,6 +200,38 @@ async fn mail_waits_with_its_reason_while_the_host_is_down_and_a_deleted_account
     host.shut_down().await;
 }
 
+/// The recorder of a host that has never run as a sender.
+async fn recorder_of_new_host(site: &SharedQueueFixture) -> Recorder {
+    let recorder = site.stopped_host().await;
+    site.idp.database.execute("update postrider.channels set served_from = '{}'").await;
+    recorder
+}
+
+#[tokio::test]
+async fn serve_drops_no_link_of_a_host_that_has_not_sent_yet() {
+    let site = SharedQueueFixture::new().await;
+    let recorder = recorder_of_new_host(&site).await;
+    site.sign_up(&mut *site.idp.pooled().await, &recorder, "ada").await;
+    let serve = site.serve().await;
+    assert_eq!(site.ends().await, ["pending missing_directory"]);
+
+    let host = site.host().await;
+    site.idp.settled().await;
+    site.idp.only_mail("ada@club.example");
+    serve.terminate().await;
+    host.shut_down().await;
+}
+
+#[tokio::test]
+async fn serve_ends_an_obsolete_link_of_a_wrapper_that_only_records() {
+    let site = SharedQueueFixture::new().await;
+    let obsolete = VerificationRequested { account: site.idp.account("ada").await, address: AddressId(Uuid::new_v4()) };
+    recorder_of_new_host(&site).await.record(&mut *site.idp.pooled().await, &obsolete).await.unwrap();
+    let serve = site.serve().await;
+    assert_eq!(site.ends().await, ["succeeded verification_ended"]);
+    serve.terminate().await;
+}
+
 #[tokio::test]
 async fn a_host_leaves_the_mail_of_the_reference_tables_to_serve() {
     let site = SharedQueueFixture::new().await;

@@ -1,6 +1,6 @@
 //! The wanted state of a resource, and the request bodies that lead to it (RFC 7643 4.1 and 4.2, RFC 7644 3.3 and 3.5).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine;
@@ -110,11 +110,6 @@ impl DesiredResource {
         self.attributes.get("externalId").and_then(Value::as_str).unwrap_or_default()
     }
 
-    /// Whether the destination lacks some of a group's members, so that more of the group may be sent later.
-    pub(super) const fn has_missing_members(&self) -> bool {
-        !self.missing.is_empty()
-    }
-
     /// The name that users see: `userName` or `displayName`.
     pub(super) fn name(&self) -> &str {
         self.attributes.get(self.subject.name_attribute()).and_then(Value::as_str).unwrap_or_default()
@@ -201,6 +196,13 @@ impl DesiredResource {
     /// Whether the destination already has exactly this content.
     pub(super) fn is_in_sync(&self, link: &ResourceLink) -> bool {
         self.are_attributes_in_sync(link) && link.members == self.members && !link.is_dirty()
+    }
+
+    /// Whether an attempt would have something to do. A member whom the destination lacks gets the group on arrival, if
+    /// the link names that member.
+    pub(super) fn needs_delivery(&self, link: &ResourceLink) -> bool {
+        let noted: HashSet<&Uuid> = link.missing.iter().collect();
+        link.is_shared || !self.is_in_sync(link) || self.missing.iter().any(|member| !noted.contains(member))
     }
 
     pub(super) fn are_attributes_in_sync(&self, link: &ResourceLink) -> bool {
@@ -338,7 +340,7 @@ pub(super) fn is_empty(value: &Value) -> bool {
 }
 
 /// The digests of a user who is enabled, and whose other attributes are not known.
-pub(super) fn enabled_user_digests() -> AttributeDigests {
+fn enabled_user_digests() -> AttributeDigests {
     AttributeDigests::from([(ACTIVE_ATTRIBUTE.to_owned(), digest_of(&Value::Bool(true)))])
 }
 

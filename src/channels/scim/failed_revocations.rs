@@ -7,15 +7,13 @@
 use std::time::Duration;
 
 use postrider_actors::{Attempted, Lease, Outcome, Reason};
-use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::destinations::ScimDestination;
 use super::order::find_ordering_key;
 use super::subject::Subject;
-use crate::identity::directory::ids::DestinationId;
 use crate::model::error_kinds::EARLIER_EVENT;
-use crate::queue::{Effect, TEST_SUBJECT, attach_to_ordering_key, supersede_by_ids};
+use crate::queue::{Effect, attach_to_ordering_key, supersede_by_ids};
 
 /// The effect that replaces the subject's `earlier_failures` with a final outcome. Most outcomes need none.
 pub(super) fn replace_failures(outcome: Outcome, earlier_failures: Vec<Uuid>) -> Option<Effect> {
@@ -48,37 +46,4 @@ pub(super) fn rejoin_order(lease: &Lease, destination: ScimDestination, subject:
 
     let outcome = Outcome::Deferred { reason: Reason::declared(&EARLIER_EVENT), wait: Duration::ZERO };
     Attempted { outcome, effect: Some(effect) }
-}
-
-/// A delivery that has left its key.
-#[derive(sqlx::FromRow)]
-pub(super) struct DetachedDelivery {
-    pub(super) id: Uuid,
-    pub(super) subject: Uuid,
-    pub(super) has_link: bool,
-    /// Whether the subject's link names access that has not been seen to end.
-    pub(super) keeps_access: bool,
-}
-
-/// Those of `deliveries` that have left their keys.
-pub(super) async fn filter_detached(
-    connection: &mut PgConnection,
-    destination: DestinationId,
-    deliveries: &[Uuid],
-) -> Result<Vec<DetachedDelivery>, sqlx::Error> {
-    sqlx::query_as(
-        "with detached as materialized (
-             select d.id, d.subject::uuid
-               from postrider.deliveries d
-              where d.id = any ($2) and d.ordering_key is null and d.subject <> $3)
-         select d.id, d.subject, l.subject is not null as has_link, (l.keeps_access <> '{}') is true as keeps_access
-           from detached d
-           left join postrider_identity.scim_links l on l.destination_id = $1 and l.subject = d.subject",
-    )
-    .bind(destination)
-    .bind(deliveries)
-    .bind(TEST_SUBJECT)
-    .persistent(false)
-    .fetch_all(connection)
-    .await
 }

@@ -13,7 +13,7 @@ use super::body::Resource;
 use super::content::{DesiredResource, EMAILS_ATTRIBUTE, EXTERNAL_ID_ATTRIBUTE, build_emails_attribute};
 use super::links::ResourceLink;
 use super::subject::Subject;
-use super::subject_state::read_subject_state;
+use super::subject_state::{DesiredAndLink, read_wanted};
 use crate::identity::directory::ids::DestinationId;
 use crate::identity::directory::{ProvisionedEmail, ProvisioningDirectory};
 
@@ -74,17 +74,17 @@ pub(super) struct LinkJudge<'a> {
 
 impl LinkJudge<'_> {
     /// Those among `linked` that `resource` may belong to. The links of the others are lost. If one has a stronger
-    /// proof than all others, it is the only candidate.
+    /// proof than all others, it is the only candidate. No statement runs unless the resource has an unknown
+    /// `externalId`.
     pub(super) async fn find_candidates(
         self,
         connection: &mut PgConnection,
-        linked: &[Subject],
+        linked: Vec<(Subject, DesiredAndLink)>,
         remote_id: &str,
         resource: &Resource,
     ) -> Result<Vec<LinkCandidate>, sqlx::Error> {
         let mut candidates = Vec::new();
-        for &subject in linked {
-            let (content, link) = read_subject_state(connection, self.directory, self.destination, subject).await?;
+        for (subject, (content, link)) in linked {
             let Some(link) = link.filter(|link| link.remote_id == remote_id) else { continue };
             if let Some(proof) = self.find_proof(connection, subject, content.as_ref(), &link, resource).await? {
                 candidates.push(LinkCandidate { subject, proof, content, link });
@@ -129,14 +129,14 @@ impl LinkJudge<'_> {
                 return Ok(Some(LinkProof::ExternalId));
             }
             // It is the resource of another subject, even if a name or an address has passed to this one.
-            if read_subject_state(connection, self.directory, self.destination, claimant).await?.0.is_some() {
+            if read_wanted(connection, self.directory, self.destination, claimant).await?.is_some() {
                 return Ok(None);
             }
         }
 
         // The `externalId` belongs to no current subject. It speaks against the link, so only a strong proof counts.
         // A resource that was taken over has the former provider's id until its first delivery.
-        let is_unsent = !link.content.contains_key(EXTERNAL_ID_ATTRIBUTE);
+        let is_unsent = link.last_digest(EXTERNAL_ID_ATTRIBUTE).is_none();
         let is_proven =
             has_unique_id || proof == LinkProof::Adoptable || (proof == LinkProof::RemovedName && is_unsent);
         Ok(is_proven.then_some(proof))

@@ -124,6 +124,12 @@ impl ResourceLink {
         self
     }
 
+    /// Notes that `attribute` needs no request as long as the host wants this value.
+    pub(super) fn with_confirmed(mut self, attribute: &str, value: impl Into<Value>) -> Self {
+        self.content.insert(attribute.to_owned(), digest_of(&value.into()));
+        self
+    }
+
     /// Notes that no access is in doubt any longer.
     pub(super) fn end_revocation(&mut self) {
         self.keeps_access = RemoteIds::default();
@@ -215,42 +221,6 @@ pub(super) async fn list_linked_subjects(
     .fetch_all(connection)
     .await?;
     Ok(rows.into_iter().map(|(kind, id)| Subject::from_kind(&kind, id)).collect())
-}
-
-/// The subjects that `deliveries` are about.
-pub(super) async fn read_delivery_subjects(
-    connection: &mut PgConnection,
-    deliveries: &[Uuid],
-) -> Result<Vec<Uuid>, sqlx::Error> {
-    let subjects: Vec<String> = sqlx::query_scalar(
-        "select distinct d.subject from postrider.deliveries d where d.id = any ($1) and d.subject is not null",
-    )
-    .bind(deliveries)
-    .persistent(false)
-    .fetch_all(connection)
-    .await?;
-    Ok(subjects.iter().filter_map(|subject| subject.parse().ok()).collect())
-}
-
-/// The last one of `deliveries` about each subject that has no link, with the subject.
-pub(super) async fn last_deliveries_without_link(
-    connection: &mut PgConnection,
-    destination: DestinationId,
-    deliveries: &[Uuid],
-) -> Result<Vec<(Uuid, Uuid)>, sqlx::Error> {
-    sqlx::query_as(
-        "select distinct on (d.subject) d.id, d.subject::uuid
-           from postrider.deliveries d
-          where d.id = any ($2) and d.subject is not null
-            and not exists (select from postrider_identity.scim_links l
-                             where l.destination_id = $1 and l.subject = d.subject::uuid)
-          order by d.subject, d.ordinal desc",
-    )
-    .bind(destination)
-    .bind(deliveries)
-    .persistent(false)
-    .fetch_all(connection)
-    .await
 }
 
 /// Links a resource outside an attempt, unless the subject or the resource has a link by now. Returns whether it did.

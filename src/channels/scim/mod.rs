@@ -37,7 +37,7 @@ mod member_list;
 mod members;
 mod method;
 pub(crate) mod order;
-mod other_directory;
+pub(crate) mod other_directory;
 mod pace;
 mod paging;
 mod peer;
@@ -80,3 +80,5 @@ async fn check_row_security(connection: &mut sqlx::PgConnection) -> Result<(), s
     use crate::queue::row_security::{RowAccess, check_hidden_rows};
     check_hidden_rows(connection, REQUIRED_TABLES, RowAccess::Read).await?.map_or(Ok(()), |hidden| Err(hidden.into()))
 }
+#[doc(hidden)]
+pub use {self::other_directory::has_host_directory, crate::model::names::DEMO_NAME_PREFIX};

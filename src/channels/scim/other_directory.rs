@@ -1,18 +1,18 @@
 //! Finds the deliveries that need another directory than this process has. The wrong one would delete an account at its
 //! destination. [`origin`](crate::channels::origin) has the rule that all channels share.
 
-use std::collections::HashSet;
-
 use postrider_actors::Lease;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::subject::Subject;
-use crate::channels::origin::{filter_needing_host_directory, needs_host_directory, needs_other_directory};
+use super::synchronise::SynchronisationRequested;
+use crate::channels::origin::{both_directories_mark, host_directory_mark, needs_other_directory};
 use crate::identity::ReferenceDirectory;
 use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::ids::{AccountId, DestinationId, GroupId};
 use crate::model::directory::DirectoryTables;
+use crate::model::event::Event;
 use crate::queue::Reads;
 
 /// Whether another process must send the delivery. `is_wanted` says that `directory` has `subject` for this
@@ -27,13 +27,11 @@ pub(super) async fn needs_other_tables(
     is_wanted: bool,
 ) -> Result<bool, sqlx::Error> {
     if directory.reads_reference_tables() {
-        // `scim sync` records deliveries without the mark for the host's accounts. Only the host can look into both
-        // tables.
+        // Only the host can look into both tables.
         if !is_wanted && reads.is_served_by_host(&lease.delivery.channel) {
             return Ok(true);
         }
-        // Even if these tables have the account, an old copy must not overwrite the host's data.
-        return needs_host_directory(connection, lease).await;
+        return Ok(Origin::read(connection, lease).await?.needs_host(is_wanted));
     }
     if is_wanted {
         return Ok(false);
@@ -58,24 +56,73 @@ pub(super) async fn needs_other_tables(
     Ok(is_in_reference && !has_subject(connection, directory, subject.id()).await?)
 }
 
-/// The host's deliveries among `deliveries` whose subjects `directory` does not know. A comparison with it cannot
-/// replace them.
-pub(super) async fn filter_unknown_subjects(
-    connection: &mut PgConnection,
-    directory: &dyn ProvisioningDirectory,
-    deliveries: &[Uuid],
-) -> Result<HashSet<Uuid>, sqlx::Error> {
-    let mut unknown = HashSet::new();
-    if !directory.reads_reference_tables() {
-        return Ok(unknown);
+/// The facts that show whether a delivery is about the host's own tables.
+#[derive(Default, sqlx::FromRow)]
+struct Origin {
+    has_host_mark: bool,
+    has_host_sent: bool,
+    /// Whether a synchronisation has recorded it. That goes by the links, which do not say whose their subjects are.
+    is_synchronisation: bool,
+    /// Whether the host has also recorded a waiting change of the subject with a function of the reference domain.
+    has_reference_change: bool,
+}
+
+impl Origin {
+    async fn read(connection: &mut PgConnection, lease: &Lease) -> Result<Self, sqlx::Error> {
+        sqlx::query_as(
+            "select (d.metadata @> $2) is true as has_host_mark,
+                    exists (select from postrider.channels c where c.name = 'scim' and 'host' = any (c.served_from))
+                        as has_host_sent,
+                    exists (select from postrider.events e where e.id = d.event_id and e.kind = $4)
+                        as is_synchronisation,
+                    (d.metadata @> $2) is true
+                    and exists (select from postrider.deliveries other
+                                 where other.channel = 'scim' and other.owner = d.owner and other.subject = d.subject
+                                   and other.status = 'pending' and other.metadata @> $3) as has_reference_change
+               from postrider.deliveries d
+              where d.id = $1",
+        )
+        .bind(lease.delivery.id.as_uuid())
+        .bind(host_directory_mark())
+        .bind(both_directories_mark())
+        .bind(SynchronisationRequested::KIND)
+        .fetch_optional(connection)
+        .await
+        .map(Option::unwrap_or_default)
     }
-    for (delivery, subject) in filter_needing_host_directory(connection, deliveries).await? {
-        let Some(subject) = subject.and_then(|subject| subject.parse().ok()) else { continue };
-        if !has_subject(connection, directory, subject).await? {
-            unknown.insert(delivery);
+
+    /// Whether a process with the reference tables must leave the delivery alone.
+    const fn needs_host(&self, is_in_reference: bool) -> bool {
+        match (self.has_host_sent, is_in_reference) {
+            // An old copy must not overwrite the host's data.
+            (true, true) => self.has_host_mark,
+            (true, false) => self.has_host_mark || self.is_synchronisation,
+            // The host may be a wrapper that only records. A deletion must not wait behind that host's earlier change.
+            (false, true) => false,
+            (false, false) => self.has_host_mark && !self.has_reference_change,
         }
     }
-    Ok(unknown)
+}
+
+/// Whether a host provisions from its own tables, so that the reference tables would show its accounts as deleted. If
+/// it has not sent yet, it is known by an unfinished change whose subject the reference tables lack.
+///
+/// # Errors
+/// The database failed.
+pub async fn has_host_directory(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
+    sqlx::query_scalar(
+        "select exists (select from postrider.channels c where c.name = 'scim' and 'host' = any (c.served_from))
+             or exists (select from postrider.deliveries d
+                         where d.channel = 'scim' and d.status in ('pending', 'failed') and d.metadata @> $1
+                           and not exists (select from postrider_identity.accounts a
+                                            where a.id = (d.payload #>> '{subject,id}')::uuid)
+                           and not exists (select from postrider_identity.groups g
+                                            where g.id = (d.payload #>> '{subject,id}')::uuid))",
+    )
+    .bind(host_directory_mark())
+    .persistent(false)
+    .fetch_one(connection)
+    .await
 }
 
 /// Whether `directory` has an account or a group with this id, for any destination.

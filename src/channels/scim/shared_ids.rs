@@ -17,7 +17,7 @@ use super::links::{ResourceLink, delete_link, subjects_by_remote_id};
 use super::provision::{Provisioner, StepResult, is_gone, read_error_outcome};
 use super::remote_ids::RemoteIds;
 use super::subject::Subject;
-use super::subject_state::{DesiredAndLink, find_shared_members};
+use super::subject_state::{DesiredAndLink, find_shared_members, read_subject_states};
 use crate::identity::directory::ids::DestinationId;
 use crate::model::error_kinds::{ACCESS_REMAINS, UNPROVEN_LINK};
 
@@ -86,7 +86,7 @@ pub(super) async fn unlink_others(
     tracing::warn!(
         destination = %destination,
         "a destination has given out an id twice, as after a restore, so changes may reach the wrong person; \
-         hold it and run `scim sync --read`"
+         hold it and repair it, as \"After a restore of the destination\" in docs/scim.md says"
     );
     Ok(true)
 }
@@ -167,7 +167,11 @@ impl Provisioner<'_> {
             let mut subjects_by_id = subjects_by_remote_id(connection, destination, kind.kind(), &[remote_id]).await?;
             let linked = subjects_by_id.remove(remote_id).unwrap_or_default();
             let candidates = match remote {
-                Some(remote) => judge.find_candidates(connection, &linked, remote_id, remote).await?,
+                Some(remote) => {
+                    let states = read_subject_states(connection, self.directory, destination, &linked).await?;
+                    let linked = linked.into_iter().zip(states).collect();
+                    judge.find_candidates(connection, linked, remote_id, remote).await?
+                }
                 None => Vec::new(),
             };
 

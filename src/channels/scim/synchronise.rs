@@ -1,24 +1,25 @@
 //! Records a delivery for each account and group that differs from its link, or whose link is marked dirty.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use postrider_actors::Reason;
 use serde::Serialize;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
+use super::content::DesiredResource;
 use super::dirty::mark_all_dirty;
-use super::failed_revocations::filter_detached;
-use super::links::{last_deliveries_without_link, list_linked_subjects, read_delivery_subjects};
-use super::other_directory::filter_unknown_subjects;
+use super::links::list_linked_subjects;
 use super::subject::Subject;
-use super::subject_state::read_subject_state;
+use super::subject_state::{DesiredAndLink, read_subject_states};
 use crate::host::recorder::{RecordError, Recorder};
 use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::ids::DestinationId;
+use crate::identity::reference_lookups::{has_lookup, track};
+use crate::model::directory::DirectoryTables;
 use crate::model::event::Event;
 use crate::model::names;
-use crate::queue::{InFlightPolicy, cancel_by_ids, unfinished_ids_of_owner};
+use crate::queue::{InFlightPolicy, cancel_by_ids, unfinished_ids_of_owner, was_ever_served_from};
 
 /// The number of subjects that are read and recorded at a time.
 const PAGE_SIZE: u32 = 500;
@@ -41,7 +42,7 @@ pub struct Synchronised {
     pub compared: u64,
     /// The number of deliveries recorded, one for each subject that differs.
     pub recorded: u64,
-    /// The number of older deliveries that were cancelled because the new ones replace them, including failed ones.
+    /// The number of older deliveries that were cancelled, because a new one replaces them or nothing differs.
     pub superseded: u64,
 }
 
@@ -56,10 +57,12 @@ pub enum SynchroniseError {
     Record(#[from] RecordError),
 }
 
-/// Compares all accounts and groups with the links of `destination` and records a delivery for each that differs. Then
-/// it cancels the destination's deliveries from before that wait or have failed, because the new ones replace them. It
-/// keeps the last one about a subject that is gone here and was never known to be there. It also keeps a failed change
-/// that takes access away, until the new delivery has a result.
+/// Compares all accounts and groups with the links of `destination` and records a delivery for each that differs. A
+/// disabled user without a link gets one each time, which searches for that user and creates nothing.
+///
+/// The new deliveries replace the pending ones of their subjects. A failed delivery stays until the new one has a
+/// result. If nothing differs about a subject, its pending and failed deliveries are cancelled.
+///
 /// `recorder` must know the channel [`Scim`](crate::channels::Scim). `progress` is called after each page.
 ///
 /// It sends no request, so it does not see changes made at the destination. [`Scim::compare`](super::Scim::compare)
@@ -76,7 +79,8 @@ pub async fn synchronise(
     destination: DestinationId,
     progress: &mut (dyn FnMut(Synchronised) + Send),
 ) -> Result<Synchronised, SynchroniseError> {
-    synchronise_except(connection, recorder, directory, destination, HashSet::new(), HashSet::new(), progress).await
+    let nothing = Known { left_alone: &HashSet::new(), gone: &HashSet::new() };
+    synchronise_except(connection, recorder, directory, destination, nothing, progress).await
 }
 
 /// Like [`synchronise`], but sends every account and group again, whatever was sent before. This repairs a destination
@@ -101,24 +105,58 @@ pub async fn resend(
     synchronise(connection, recorder, directory, destination, progress).await
 }
 
-/// Like [`synchronise`], but does not compare the accounts again that were found `equal` a while ago. The older
-/// deliveries about the subjects in `replaced` are cancelled even if these get no new one.
+/// The findings of a comparison that the links do not show.
+#[derive(Clone, Copy)]
+pub(super) struct Known<'a> {
+    /// The subjects that need no delivery.
+    pub(super) left_alone: &'a HashSet<Uuid>,
+    /// The removed subjects that the destination does not have either.
+    pub(super) gone: &'a HashSet<Uuid>,
+}
+
+/// How a subject's wanted state relates to its link.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Verdict {
+    InSync,
+    Differs,
+    /// It has a link, and is not wanted.
+    Removed,
+    /// It has no link, and is not wanted. Only its own deliveries know whether there is something to delete.
+    Unknown,
+    /// It has got a new delivery.
+    Recorded,
+}
+
+impl Verdict {
+    fn of(state: &DesiredAndLink) -> Self {
+        match state {
+            (None, None) => Self::Unknown,
+            (None, Some(_)) => Self::Removed,
+            (Some(content), None) if is_demo_account(content) => Self::Unknown,
+            (Some(content), Some(link)) if !content.needs_delivery(link) => Self::InSync,
+            (Some(_), _) => Self::Differs,
+        }
+    }
+}
+
+/// Like [`synchronise`], but trusts what is `known`.
 pub(super) async fn synchronise_except(
     connection: &mut PgConnection,
     recorder: &Recorder,
     directory: &dyn ProvisioningDirectory,
     destination: DestinationId,
-    mut equal: HashSet<Uuid>,
-    mut replaced: HashSet<Uuid>,
+    known: Known<'_>,
     progress: &mut (dyn FnMut(Synchronised) + Send),
 ) -> Result<Synchronised, SynchroniseError> {
     super::check_row_security(connection).await?;
     let channel = names::parse_channel_name(names::SCIM);
-    let mut older_deliveries = unfinished_ids_of_owner(connection, &channel, &destination.to_string()).await?;
-    if !equal.is_empty() {
-        // A subject with an unfinished delivery may have changed since, and that delivery will be cancelled.
-        for subject in read_delivery_subjects(connection, &older_deliveries).await? {
-            equal.remove(&subject);
+    let older_ids = unfinished_ids_of_owner(connection, &channel, &destination.to_string()).await?;
+
+    // A subject with an unfinished delivery may have changed since the comparison.
+    let mut verdicts: HashMap<Uuid, Verdict> = known.left_alone.iter().map(|id| (*id, Verdict::InSync)).collect();
+    if !verdicts.is_empty() {
+        for older in OlderDelivery::read(connection, &older_ids).await? {
+            verdicts.remove(&older.subject);
         }
     }
 
@@ -126,53 +164,115 @@ pub(super) async fn synchronise_except(
     for source in SubjectSource::ALL {
         let mut after = Uuid::nil();
         loop {
-            let page = source.read_page(connection, directory, destination, after).await?;
+            let mut page = source.read_page(connection, directory, destination, after).await?;
             let Some(last) = page.last() else { break };
             after = last.id();
 
-            let mut subjects = Vec::new();
-            for subject in page {
-                let differs = !equal.contains(&subject.id())
-                    && needs_sync(connection, directory, destination, subject, source).await?;
-                subjects.extend(differs.then_some(subject));
-                counts.compared += u64::from(differs || source != SubjectSource::Gone);
-            }
+            let has_read_reference = judge_page(connection, directory, destination, &page, &mut verdicts).await?;
+            let listed = page.len();
+            let due = if source == SubjectSource::Gone { Verdict::Removed } else { Verdict::Differs };
+            page.retain(|subject| verdicts.get(&subject.id()) == Some(&due));
 
-            // Hosts lock groups in the order of their own ids, so a transaction with two groups could deadlock with a
-            // login.
-            let batch_size = if source == SubjectSource::Groups { 1 } else { usize::MAX };
-            for batch in subjects.chunks(batch_size) {
-                counts.recorded += batch.len() as u64;
-                replaced.extend(batch.iter().map(|subject| subject.id()));
-                let mut transaction = Connection::begin(&mut *connection).await?;
-                let event = SynchronisationRequested { destination, subjects: batch.to_vec() };
-                let recorded = recorder.record(&mut transaction, &event).await?;
-                transaction.commit().await?;
-                recorded.committed();
-            }
+            // `serve` deletes nothing for a host's directory. But a wrapper that only records leaves all to `serve`.
+            let is_left_to_serve = due == Verdict::Removed
+                && has_read_reference
+                && !directory.reads_reference_tables()
+                && !was_ever_served_from(connection, &channel, DirectoryTables::Host).await?;
+            let recorder = if is_left_to_serve { &recorder.for_reference_domain() } else { recorder };
+            record_page(connection, recorder, destination, source, &page).await?;
+
+            verdicts.extend(page.iter().map(|subject| (subject.id(), Verdict::Recorded)));
+            counts.compared += if source == SubjectSource::Gone { page.len() } else { listed } as u64;
+            counts.recorded += page.len() as u64;
             progress(counts);
         }
     }
 
-    // A failed revocation is the only sign that access remains, so only the result of a newer delivery ends it.
-    // The failed delivery is detached: it has left its ordering key.
-    let mut undecided = HashSet::new();
-    for detached in filter_detached(connection, destination, &older_deliveries).await? {
-        if detached.keeps_access || (!detached.has_link && !replaced.contains(&detached.subject)) {
-            undecided.insert(detached.id);
-        }
-    }
-    older_deliveries.retain(|id| !undecided.contains(id));
-
-    // Nothing replaces the deletion of a resource whose id was never noted.
-    let unlinked = last_deliveries_without_link(connection, destination, &older_deliveries).await?;
-    let unreplaced_deletions: HashSet<Uuid> =
-        unlinked.into_iter().filter(|(_, subject)| !replaced.contains(subject)).map(|(id, _)| id).collect();
-    let of_unknown_subjects = filter_unknown_subjects(connection, directory, &older_deliveries).await?;
-    older_deliveries.retain(|id| !unreplaced_deletions.contains(id) && !of_unknown_subjects.contains(id));
+    // A failure may be the only sign that access remains, so a new delivery replaces it only by its result.
+    let is_replaced = |older: &OlderDelivery| match verdicts.get(&older.subject) {
+        Some(Verdict::InSync) => true,
+        Some(Verdict::Recorded) => !older.has_failed,
+        _ => known.gone.contains(&older.subject),
+    };
+    let older = OlderDelivery::read(connection, &older_ids).await?;
+    let replaced: Vec<Uuid> = older.into_iter().filter(is_replaced).map(|older| older.id).collect();
     counts.superseded =
-        cancel_by_ids(connection, &channel, &older_deliveries, InFlightPolicy::Leave, Reason::Superseded).await?;
+        cancel_by_ids(connection, &channel, &replaced, InFlightPolicy::Leave, Reason::Superseded).await?;
     Ok(counts)
+}
+
+/// Adds the verdicts that `page` lacks. Returns whether the directory has looked into the reference tables for them.
+async fn judge_page(
+    connection: &mut PgConnection,
+    directory: &dyn ProvisioningDirectory,
+    destination: DestinationId,
+    page: &[Subject],
+    verdicts: &mut HashMap<Uuid, Verdict>,
+) -> Result<bool, sqlx::Error> {
+    let batches = batches_to_read(page.iter().copied().filter(|subject| !verdicts.contains_key(&subject.id())));
+    track(async {
+        for batch in batches {
+            let states = read_subject_states(connection, directory, destination, &batch).await?;
+            verdicts.extend(batch.iter().map(|subject| subject.id()).zip(states.iter().map(Verdict::of)));
+        }
+        Ok(has_lookup())
+    })
+    .await
+}
+
+async fn record_page(
+    connection: &mut PgConnection,
+    recorder: &Recorder,
+    destination: DestinationId,
+    source: SubjectSource,
+    subjects: &[Subject],
+) -> Result<(), SynchroniseError> {
+    // Hosts lock groups in the order of their own ids, so a transaction with two groups could deadlock with a login.
+    let batch_size = if source == SubjectSource::Groups { 1 } else { usize::MAX };
+    for batch in subjects.chunks(batch_size) {
+        let mut transaction = Connection::begin(&mut *connection).await?;
+        let event = SynchronisationRequested { destination, subjects: batch.to_vec() };
+        let recorded = recorder.record(&mut transaction, &event).await?;
+        transaction.commit().await?;
+        recorded.committed();
+    }
+    Ok(())
+}
+
+/// A delivery from before the synchronisation.
+#[derive(sqlx::FromRow)]
+struct OlderDelivery {
+    id: Uuid,
+    subject: Uuid,
+    has_failed: bool,
+}
+
+impl OlderDelivery {
+    /// Leaves out test messages.
+    async fn read(connection: &mut PgConnection, ids: &[Uuid]) -> Result<Vec<Self>, sqlx::Error> {
+        sqlx::query_as(
+            "select d.id, (d.payload #>> '{subject,id}')::uuid as subject, d.status = 'failed' as has_failed
+               from postrider.deliveries d
+              where d.id = any ($1) and d.payload #>> '{subject,id}' is not null
+              order by d.id",
+        )
+        .bind(ids)
+        .persistent(false)
+        .fetch_all(connection)
+        .await
+    }
+}
+
+/// Divides `subjects` for [`read_subject_states`]: all users together, and each group alone, because it may be large.
+pub(super) fn batches_to_read(subjects: impl Iterator<Item = Subject>) -> Vec<Vec<Subject>> {
+    let (users, groups): (Vec<_>, Vec<_>) = subjects.partition(|subject| matches!(subject, Subject::User(_)));
+    let groups = groups.into_iter().map(|group| vec![group]);
+    std::iter::once(users).filter(|users| !users.is_empty()).chain(groups).collect()
+}
+
+/// The demo leaves its accounts in the database, and no destination is meant to have them.
+pub(super) fn is_demo_account(content: &DesiredResource) -> bool {
+    matches!(content.subject, Subject::User(_)) && content.name().starts_with(names::DEMO_NAME_PREFIX)
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -207,20 +307,4 @@ impl SubjectSource {
             }
         })
     }
-}
-
-async fn needs_sync(
-    connection: &mut PgConnection,
-    directory: &dyn ProvisioningDirectory,
-    destination: DestinationId,
-    subject: Subject,
-    source: SubjectSource,
-) -> Result<bool, sqlx::Error> {
-    let (content, link) = read_subject_state(connection, directory, destination, subject).await?;
-    Ok(match (content, link) {
-        (None, link) => link.is_some(),
-        (Some(_), _) if source == SubjectSource::Gone => false,
-        (Some(content), Some(link)) => link.is_shared || content.has_missing_members() || !content.is_in_sync(&link),
-        (Some(_), None) => true,
-    })
 }

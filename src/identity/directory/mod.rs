@@ -85,12 +85,12 @@ use crate::model::directory::{DirectoryTables, NotImplementedError};
 ///
 /// `serve` reads only Postrider's tables, so your accounts look deleted to it. It therefore leaves your links,
 /// announcements, pushed security events and SCIM changes to your service. It recognises them by the member `directory`
-/// of their metadata, so keep that member if you replace a delivery's metadata. **Follow the rules in
-/// `docs/auth-service.md`, or `serve` drops your links and deletes your accounts at SCIM destinations.**
+/// of their metadata, so keep that member if you replace a delivery's metadata. `docs/auth-service.md` has
+/// the other rules.
 ///
 /// - A delivery waits with `left_to_host` if `serve` has claimed it while your service runs. It is due again after a
 ///   second.
-/// - It waits with `missing_directory` if your service is down, or no longer sends in this channel. Start the service,
+/// - It waits with `missing_directory` if your service is down, or does not send in this channel. Start the service,
 ///   and the delivery is due again within a minute.
 /// - It waits with `missing_reference_tables` if your service has claimed it, but its recipient is only in Postrider's
 ///   tables, as after `postrider announce`. Start `serve` with that channel.
@@ -103,18 +103,17 @@ use crate::model::directory::{DirectoryTables, NotImplementedError};
 /// from `reads_reference_tables`, in each of `Directory`, `StreamDirectory` and `ProvisioningDirectory` that you
 /// implement. A service that only records with a wrapper need not run as a sender.
 ///
-/// Without that method, a delivery can wait for one particular process. For example, only your service sends a SCIM
-/// change that it has recorded with `record`. So implement the method before you retire `serve` or your service's own
-/// actors. To make Postrider forget a retired process, stop all replicas and run `update postrider.channels set
-/// served_from = '{}'`.
+/// Without that method, a delivery can wait for one particular process. For example, only your service ends a SCIM
+/// change or a link that it has recorded with `record`, if the account is gone by then. So implement the method before
+/// you retire `serve` or your service's own actors. To make Postrider forget a retired process, stop all replicas and
+/// run `update postrider.channels set served_from = '{}'`.
 ///
 /// ## Move to Postrider's tables
 ///
-/// New deliveries need no step. For those that still wait:
-///
-/// 1. Copy your rows with the same ids, so that waiting mail and security events are sent.
-/// 2. Run `postrider scim sync`, which replaces the waiting SCIM changes.
-/// 3. Cancel the rest with `postrider deliveries cancel --error missing_directory`.
+/// 1. Copy your rows with the same ids, so that waiting mail, security events and SCIM changes are sent.
+/// 2. Make Postrider forget your directory, as above.
+/// 3. Cancel the deliveries that still wait, with `postrider deliveries cancel --error missing_directory`.
+/// 4. Run `postrider scim sync`, which deletes the accounts that you did not copy at each destination.
 #[async_trait]
 pub trait Directory: Send + Sync + 'static {
     /// Returns the clients to notify when `session` ends. Called in the transaction that records the end.

@@ -268,7 +268,7 @@ channel_kinds! {
          delete it";
     UNPROVEN_LINK = "unproven_link" in [Scim]: Peer [OneAccount],
         "the linked user or group has another name or address at the destination and may be someone else's, so nothing \
-         was sent; if it is the same, undo that change there, and then run `scim sync --read`";
+         was sent; if it is the same, undo that change there, and then retry the delivery";
 
     // Simple channels. Two kinds are those of mail, in other words.
     SIMPLE_MISSING_SEAL_KEY = "missing_seal_key" in [Simple]: Service [Unreadable, AnyMessage],

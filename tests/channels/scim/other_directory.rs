@@ -4,9 +4,11 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use postrider::channels::Scim;
+use postrider::channels::scim::synchronise;
 use postrider::identity::directory::{ProvisionedGroup, ProvisionedUser, ProvisioningDirectory};
 use postrider::identity::{
-    AccountChanged, AccountId, DestinationId, GroupId, account_changed, create_account, delete_account,
+    AccountChanged, AccountId, DestinationId, GroupId, ReferenceDirectory, account_changed, create_account,
+    delete_account,
 };
 use postrider::{Channels, Recorder};
 use sqlx::PgConnection;
@@ -15,6 +17,7 @@ use uuid::Uuid;
 use crate::scim::fixture::{Imitated, SOON, ScimFixture};
 use crate::scim::mock::PLAIN;
 use support::eventually;
+use support::program::run;
 
 /// A host with one account.
 #[derive(Clone, Copy)]
@@ -90,7 +93,13 @@ async fn only_the_host_deletes_an_account_of_its_own_tables() {
     assert_eq!(last_end(&site.world).await, "pending missing_directory");
     serve.shut_down().await;
     assert_eq!(site.mock.resources("Users").len(), 1);
-    assert_eq!(site.world.sync(site.destination).await.superseded, 0);
+
+    // This sync takes her for deleted. The new delivery replaces the host's, and waits too.
+    assert_eq!(site.world.sync(site.destination).await.recorded, 1);
+    let serve = site.world.start().await;
+    assert_eq!(last_end(&site.world).await, "pending missing_directory");
+    serve.shut_down().await;
+    assert_eq!(site.mock.resources("Users").len(), 1);
 
     Host { is_provisioned: false, ..ZOE }.deliver(&site.world).await;
     assert!(site.mock.resources("Users").is_empty());
@@ -158,4 +167,110 @@ async fn serve_sends_the_changes_of_a_host_that_only_records() {
     assert_eq!(last_end(&site.world).await, "succeeded");
     serve.shut_down().await;
     assert_eq!(site.mock.resources("Users").len(), 1);
+}
+
+#[tokio::test]
+async fn serve_deletes_no_account_of_a_host_that_has_not_sent_yet() {
+    let site = Imitated::new(PLAIN).await;
+    site.mock.put("Users", &serde_json::json!({ "userName": "zoe", "externalId": ZOE.account }));
+    ZOE.record_change(&site.world).await;
+    let serve = site.world.start().await;
+    assert_eq!(last_end(&site.world).await, "pending missing_directory");
+    serve.shut_down().await;
+
+    ZOE.deliver(&site.world).await;
+    assert_eq!(site.mock.named("zoe")["active"], true);
+}
+
+/// Wraps the reference directory without saying so.
+struct Wrapper;
+
+#[async_trait]
+impl ProvisioningDirectory for Wrapper {
+    async fn user(
+        &self,
+        connection: &mut PgConnection,
+        destination: DestinationId,
+        account: AccountId,
+    ) -> sqlx::Result<Option<ProvisionedUser>> {
+        ReferenceDirectory.user(connection, destination, account).await
+    }
+
+    async fn group(
+        &self,
+        connection: &mut PgConnection,
+        destination: DestinationId,
+        group: GroupId,
+    ) -> sqlx::Result<Option<ProvisionedGroup>> {
+        ReferenceDirectory.group(connection, destination, group).await
+    }
+
+    async fn accounts(
+        &self,
+        connection: &mut PgConnection,
+        after: Option<AccountId>,
+        limit: u32,
+    ) -> sqlx::Result<Vec<AccountId>> {
+        ProvisioningDirectory::accounts(&ReferenceDirectory, connection, after, limit).await
+    }
+
+    async fn groups(
+        &self,
+        connection: &mut PgConnection,
+        after: Option<GroupId>,
+        limit: u32,
+    ) -> sqlx::Result<Vec<GroupId>> {
+        ReferenceDirectory.groups(connection, after, limit).await
+    }
+}
+
+#[tokio::test]
+async fn serve_sends_the_deletions_of_a_wrapper_that_only_records() {
+    let site = Imitated::new(PLAIN).await;
+    let connection = &mut site.world.database.connect().await;
+    let recorder = Recorder::new(Channels::new(vec![Arc::new(Scim::recording(Arc::new(Wrapper)))]).unwrap());
+    let ada = site.world.account("ada").await;
+    site.world.account("ben").await;
+    site.world.deliver().await;
+
+    recorder.record(connection, &AccountChanged { account: ada }).await.unwrap().committed();
+    delete_account(connection, &recorder, ada).await.unwrap().committed();
+    site.world.deliver().await;
+    assert_eq!(site.mock.resources("Users").len(), 1);
+
+    site.world.database.execute("delete from postrider_identity.accounts").await;
+    synchronise(connection, &recorder, &Wrapper, site.destination, &mut |_| ()).await.unwrap();
+    site.world.deliver().await;
+    assert!(site.mock.resources("Users").is_empty());
+}
+
+#[tokio::test]
+async fn the_sync_command_refuses_and_is_not_recommended_if_a_host_has_its_own_directory() {
+    let site = Imitated::new(PLAIN).await;
+    let (world, url) = (&site.world, site.world.database.url());
+    let scim = async |arguments: &[&str]| run(&[&["scim"], arguments, &["--database-url", &url]].concat()).await;
+    let refusal = ["its own directory", "scim::synchronise"];
+
+    // This host may be a wrapper.
+    let ada = create_account(&mut world.database.connect().await, "ada").await.unwrap();
+    Host { account: ada, is_provisioned: true }.record_change(world).await;
+    scim(&["sync"]).await.ok();
+    world.deliver().await;
+
+    ZOE.record_change(world).await;
+    scim(&["sync"]).await.failed(2, &refusal);
+
+    ZOE.deliver(world).await;
+    let before = world.ends().await;
+    for flags in [&[][..], &["--dry-run"], &["--read"], &["--resend"], &["app", "--take-over", "--yes"]] {
+        scim(&[&["sync"], flags].concat()).await.failed(2, &refusal);
+    }
+    assert_eq!(world.ends().await, before);
+
+    let wiki = ["add", "--name", "wiki", "--url", &site.front.url(), "--authorization", "file:wiki"];
+    let added = scim(&[&wiki[..], &["--allow-network-for-tests-and-demos", "127.0.0.0/8"]].concat()).await;
+    assert!(added.stderr.contains("scim::synchronise") && !added.stderr.contains("scim sync"), "{added:?}");
+
+    world.database.execute("update postrider.channels set served_from = '{}'").await;
+    scim(&["sync", "app"]).await.ok();
 }

@@ -565,7 +565,7 @@ async fn only_an_attempt_that_holds_its_delivery_unlinks_a_reused_id_and_warns()
     let state = async || {
         let has_link = "select exists (select from postrider_identity.scim_links where subject = $1)";
         let has_link: bool = sqlx::query_scalar(has_link).bind(bob).fetch_one(world.pool()).await.unwrap();
-        let parts = ["WARN", "scim sync --read", &site.destination.to_string()];
+        let parts = ["WARN", "After a restore of the destination", &site.destination.to_string()];
         (has_link, logs.text().lines().filter(|line| parts.iter().all(|part| line.contains(part))).count())
     };
     attempt(world, &world.channel(), site.destination, Subject::User(eve)).await;

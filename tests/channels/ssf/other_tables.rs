@@ -39,7 +39,7 @@ async fn a_host_and_serve_leave_each_others_streams_alone() {
     let of_host = StreamId(Uuid::new_v4());
     let settings = ReferenceDirectory.stream(connection, of_serve).await.unwrap().unwrap();
     let directory = Arc::new(OneStream(EventStream { id: of_host, ..settings }));
-    world.start_over(directory.clone()).await.shut_down().await;
+    // The host has not sent yet.
     let event = StreamVerificationRequested { stream: of_host, state: None };
     Recorder::new(world.channels_over(directory.clone())).record(connection, &event).await.unwrap();
 

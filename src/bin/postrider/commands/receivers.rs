@@ -71,7 +71,7 @@ pub(crate) trait ReceiverFlags: Args + Debug {
     fn state_and_settings_cells(details: &<Self::Kind as ReceiverKind>::Details) -> (String, String);
 
     /// The next step after `add`. `name` is quoted for a shell.
-    fn hint_after_add(&self, name: &str) -> String {
+    async fn hint_after_add(&self, _: &mut PgConnection, name: &str) -> String {
         format!("`postrider {} test {name}` tries it", Self::COMMAND_NAME)
     }
 }
@@ -240,7 +240,8 @@ async fn add_receiver<F: ReceiverFlags>(
         Some(added) => format_shell_argument::<F>(connection, &added).await,
         None => shell_quote(&id),
     };
-    print_stderr(format!("the {} gets events from now on; {}", F::Kind::NOUN, arguments.flags.hint_after_add(&name)));
+    let hint = arguments.flags.hint_after_add(connection, &name).await;
+    print_stderr(format!("the {} gets events from now on; {hint}", F::Kind::NOUN));
     networks.reminder(url).into_iter().for_each(print_stderr);
     Ok(format!("{id}\n"))
 }

@@ -14,6 +14,8 @@ use crate::channels::scim::content::{DesiredResource, is_empty};
 use crate::channels::scim::flat_attributes::FlatAttributes;
 use crate::channels::scim::subject::Subject;
 
+const USER_NAME_ATTRIBUTE: &str = Subject::ANY_USER.name_attribute();
+
 /// A way in which one attribute may differ.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct AttributeMismatch {
@@ -41,6 +43,9 @@ impl AttributeComparer {
         let kind = content.subject.kind();
         let mut indices = Vec::new();
         for (attribute, value) in content.attributes() {
+            if attribute == USER_NAME_ATTRIBUTE && takes_address_as_name(content, remote) {
+                continue;
+            }
             for absent in self.compare_attribute(content.subject, attribute, value, remote) {
                 let mismatch = AttributeMismatch { kind, attribute: attribute.clone(), absent };
                 indices.push(self.mismatches.iter().position(|known| *known == mismatch).unwrap_or_else(|| {
@@ -123,7 +128,7 @@ impl AttributeComparer {
                 [&mut ours, &mut theirs].into_iter().for_each(|marks| marks.retain(|mark| *mark == "true"));
             }
             let is_same = match (ours.as_slice(), theirs.as_slice()) {
-                ([ours], [theirs]) if attribute == "userName" => ours.to_lowercase() == theirs.to_lowercase(),
+                ([ours], [theirs]) if attribute == USER_NAME_ATTRIBUTE => ours.to_lowercase() == theirs.to_lowercase(),
                 _ => ours == theirs,
             };
 
@@ -136,6 +141,15 @@ impl AttributeComparer {
         }
         mismatches
     }
+}
+
+/// Whether the destination keeps the user's address in `userName`, so that the host's name would overwrite it. The
+/// address there may be an outdated one. The repair of `emails` then corrects both, or else the next comparison finds
+/// the name.
+fn takes_address_as_name(content: &DesiredResource, remote: &Resource) -> bool {
+    let Some(name) = remote.name(content.subject) else { return false };
+    let is_their_address = remote.emails.iter().any(|address| address.eq_ignore_ascii_case(name));
+    content.has_verified_address(name, &[]) || (is_their_address && !content.name().contains('@'))
 }
 
 /// Compares addresses without case. A destination that refuses so many has been sent only the primary one.
@@ -199,6 +213,9 @@ mod tests {
             (json!({ "active": false, "displayName": "Ada" }), "active displayName"),
             (json!({ "emails": [first, { "primary": true, "value": "b@a.example" }] }), "emails"),
             (json!({ "emails": [second] }), "emails"),
+            (json!({ "userName": "B@a.example" }), ""),
+            (json!({ "userName": "c@a.example" }), "userName"),
+            (json!({ "userName": "c@a.example", "emails": [{ "value": "c@a.example" }] }), "emails"),
         ] {
             assert_eq!(compare_users(&changes, &changes), (differing.to_owned(), 0), "{changes}");
         }

@@ -26,8 +26,8 @@ use crate::channels::scim::paging::{ListError, PagingState};
 use crate::channels::scim::peer::ScimPeer;
 use crate::channels::scim::provision::is_gone;
 use crate::channels::scim::subject::Subject;
-use crate::channels::scim::subject_state::{DesiredAndLink, read_subject_state};
-use crate::channels::scim::synchronise::SubjectSource;
+use crate::channels::scim::subject_state::{DesiredAndLink, read_subject_states, read_wanted};
+use crate::channels::scim::synchronise::{SubjectSource, batches_to_read, is_demo_account};
 use crate::identity::directory::ProvisioningDirectory;
 
 /// The number of unlinked resources whose links are looked for at a time.
@@ -143,13 +143,19 @@ impl<'a> Comparer<'a> {
                 Err(error) => return Err(list_error(kind, error)),
             };
 
-            let ids: Vec<&str> = page.iter().map(|(id, _)| id.as_str()).collect();
-            let mut subjects_by_id = subjects_by_remote_id(self.connection, self.peer.id, kind.kind(), &ids).await?;
-            for (id, resource) in page {
-                let linked = subjects_by_id.remove(&id).unwrap_or_default();
-                match self.check_resource(kind, &id, &resource, &linked).await? {
-                    Some(weak) if weak.proofs.is_empty() => self.lists[list_index(kind)].add_unlinked(weak.resource),
-                    weak => weak_links.extend(weak),
+            // A group's state holds all its members, so groups are read one at a time.
+            let batch_size = if kind == Subject::ANY_GROUP { 1 } else { usize::MAX };
+            for batch in page.chunks(batch_size) {
+                let ids: Vec<&str> = batch.iter().map(|(id, _)| id.as_str()).collect();
+                let mut states_by_id = self.read_linked_states(kind, &ids).await?;
+                for (id, resource) in batch {
+                    let linked = states_by_id.remove(id).unwrap_or_default();
+                    match self.check_resource(kind, id, resource, linked).await? {
+                        Some(weak) if weak.proofs.is_empty() => {
+                            self.lists[list_index(kind)].add_unlinked(weak.resource)
+                        }
+                        weak => weak_links.extend(weak),
+                    }
                 }
             }
             self.report_progress();
@@ -168,6 +174,19 @@ impl<'a> Comparer<'a> {
         Ok(())
     }
 
+    /// The subjects that these resources are linked to, with their states, by remote id.
+    async fn read_linked_states(
+        &mut self,
+        kind: Subject,
+        ids: &[&str],
+    ) -> Result<HashMap<String, Vec<(Subject, DesiredAndLink)>>, sqlx::Error> {
+        let by_id = subjects_by_remote_id(self.connection, self.peer.id, kind.kind(), ids).await?;
+        let subjects: Vec<Subject> = by_id.values().flatten().copied().collect();
+        let mut states =
+            read_subject_states(self.connection, self.directory, self.peer.id, &subjects).await?.into_iter();
+        Ok(by_id.iter().map(|(id, linked)| (id.clone(), linked.iter().copied().zip(&mut states).collect())).collect())
+    }
+
     /// Notes a resource, and compares it with the one among `linked` that it belongs to. The links of those that it
     /// cannot belong to are lost. Returns `None` if a link has a stronger proof than the name, and otherwise the
     /// links that are yet to be judged, which may be none.
@@ -176,7 +195,7 @@ impl<'a> Comparer<'a> {
         kind: Subject,
         id: &str,
         resource: &Resource,
-        linked: &[Subject],
+        linked: Vec<(Subject, DesiredAndLink)>,
     ) -> Result<Option<WeakLinks>, sqlx::Error> {
         let list = &mut self.lists[list_index(kind)];
         list.names.insert(id.into(), resource.name(kind).unwrap_or(id).into());
@@ -184,8 +203,9 @@ impl<'a> Comparer<'a> {
 
         let judge =
             LinkJudge { directory: self.directory, destination: self.peer.id, links_by_name: self.links_by_name };
+        let subjects: Vec<Subject> = linked.iter().map(|(subject, _)| *subject).collect();
         let candidates = judge.find_candidates(self.connection, linked, id, resource).await?;
-        for &subject in linked.iter().filter(|subject| candidates.iter().all(|one| one.subject != **subject)) {
+        for subject in subjects.into_iter().filter(|subject| candidates.iter().all(|one| one.subject != *subject)) {
             self.note_lost_link(subject, id);
         }
 
@@ -211,7 +231,7 @@ impl<'a> Comparer<'a> {
                 LinkVerdict::Lost => self.note_lost_link(subject, &resource.id),
                 LinkVerdict::InDoubt => {
                     let doubted = DoubtedLink { remote_id: resource.id.to_string(), shows_external_ids };
-                    self.comparison.equal_accounts.remove(&subject.id());
+                    self.comparison.left_alone.remove(&subject.id());
                     self.comparison.doubted_links.insert(subject, doubted);
                 }
             }
@@ -224,7 +244,7 @@ impl<'a> Comparer<'a> {
     }
 
     fn note_lost_link(&mut self, subject: Subject, id: &str) {
-        self.comparison.equal_accounts.remove(&subject.id());
+        self.comparison.left_alone.remove(&subject.id());
         self.comparison.doubted_links.remove(&subject);
         self.comparison.lost_links.insert(subject, id.to_owned());
     }
@@ -246,7 +266,7 @@ impl<'a> Comparer<'a> {
         if let Subject::User(account) = content.subject {
             self.memberships.note_user(content, &link.remote_id);
             if is_same && content.is_in_sync(link) {
-                self.comparison.equal_accounts.insert(account.0);
+                self.comparison.left_alone.insert(account.0);
             }
         }
     }
@@ -258,30 +278,50 @@ impl<'a> Comparer<'a> {
             let Some(last) = page.last() else { return Ok(()) };
             after = last.id();
 
-            for subject in page {
-                if self.comparison.equal_accounts.contains(&subject.id()) {
-                    self.comparison.compared += u64::from(source != SubjectSource::Gone);
-                    continue;
-                }
-                let difference = match (source, self.read_state(subject).await?) {
-                    // The state is the host's content and the link. Only a link without content calls for a deletion.
-                    (SubjectSource::Gone, (None, Some(link))) => {
-                        let Some(remote_id) = self.find_to_delete(subject, link).await? else { continue };
-                        let name = self.lists[list_index(subject)].name_of(&remote_id);
-                        Some(Difference::new(Action::Delete, subject, name, Some(remote_id)))
-                    }
-                    (SubjectSource::Gone, _) | (_, (None, _)) => continue,
-                    (_, (Some(content), link)) => self.compare_subject(&content, link).await?,
-                };
+            // The host had each subject whose attributes were checked.
+            let is_settled = |subject: &Subject| match source {
+                SubjectSource::Gone => self.attributes.has_checked(*subject),
+                _ => self.comparison.left_alone.contains(&subject.id()),
+            };
+            let (settled, others): (Vec<Subject>, Vec<Subject>) = page.into_iter().partition(is_settled);
+            if source != SubjectSource::Gone {
+                self.comparison.compared += settled.len() as u64;
+            }
 
-                self.comparison.compared += 1;
-                self.comparison.differences.extend(difference);
+            for batch in batches_to_read(others.into_iter()) {
+                let states = read_subject_states(self.connection, self.directory, self.peer.id, &batch).await?;
+                for (subject, state) in batch.into_iter().zip(states) {
+                    self.compare_state(source, subject, state).await?;
+                }
                 if source == SubjectSource::Groups {
                     self.report_progress();
                 }
             }
             self.report_progress();
         }
+    }
+
+    async fn compare_state(
+        &mut self,
+        source: SubjectSource,
+        subject: Subject,
+        state: DesiredAndLink,
+    ) -> Result<(), CompareError> {
+        let difference = match (source, state) {
+            // The state is the host's content and the link. Only a link without content calls for a deletion.
+            (SubjectSource::Gone, (None, Some(link))) => {
+                let Some(remote_id) = self.find_to_delete(subject, link).await? else { return Ok(()) };
+                let name = self.lists[list_index(subject)].name_of(&remote_id);
+                Some(Difference::new(Action::Delete, subject, name, Some(remote_id)))
+            }
+            (SubjectSource::Gone, _) | (_, (None, _)) => return Ok(()),
+            (_, (Some(content), None)) if is_demo_account(&content) => return Ok(()),
+            (_, (Some(content), link)) => self.compare_subject(&content, link).await?,
+        };
+
+        self.comparison.compared += 1;
+        self.comparison.differences.extend(difference);
+        Ok(())
     }
 
     /// The remote id of a removed subject's resource. `None` if the resource is gone, or if its link is in doubt.
@@ -317,7 +357,7 @@ impl<'a> Comparer<'a> {
         link: Option<ResourceLink>,
     ) -> Result<Option<Difference>, CompareError> {
         let subject = content.subject;
-        let Some(link) = link else { return self.compare_unlinked(content, Action::Create).await.map(Some) };
+        let Some(link) = link else { return self.compare_unlinked(content, Action::Create).await };
 
         let is_unproven =
             self.is_link_lost(subject, &link.remote_id) || self.comparison.doubted_links.contains_key(&subject);
@@ -333,7 +373,7 @@ impl<'a> Comparer<'a> {
             self.note_lost_link(subject, &link.remote_id);
         }
         if self.is_link_lost(subject, &link.remote_id) {
-            return self.compare_unlinked(content, Action::Restore).await.map(Some);
+            return self.compare_unlinked(content, Action::Restore).await;
         }
 
         let mut difference = Difference::from_desired(Action::Update, content, Some(link.remote_id.clone()));
@@ -346,9 +386,9 @@ impl<'a> Comparer<'a> {
             self.compare_members(subject, &link.remote_id, &mut difference).await?;
         }
 
-        let differs = difference.has_details() || content.has_missing_members() || !content.is_in_sync(&link);
+        let differs = difference.has_details() || content.needs_delivery(&link);
         if !differs && matches!(subject, Subject::User(_)) {
-            self.comparison.equal_accounts.insert(subject.id());
+            self.comparison.left_alone.insert(subject.id());
         }
         Ok(differs.then_some(difference))
     }
@@ -373,8 +413,8 @@ impl<'a> Comparer<'a> {
         let list = &mut self.lists[list_index(subject)];
         list.may_be_incomplete |= !list.names.contains_key(id);
 
-        let mut linked = subjects_by_remote_id(self.connection, self.peer.id, subject.kind(), &[id]).await?;
-        if let Some(weak) = self.check_resource(subject, id, &resource, &linked.remove(id).unwrap_or_default()).await? {
+        let linked = self.read_linked_states(subject, &[id]).await?.remove(id).unwrap_or_default();
+        if let Some(weak) = self.check_resource(subject, id, &resource, linked).await? {
             self.judge_weak_links(subject, &weak);
         }
         Ok(())
@@ -410,7 +450,7 @@ impl<'a> Comparer<'a> {
             .collect();
 
         for (subject, remote_id) in doubted {
-            let (content, _) = self.read_state(subject).await?;
+            let content = read_wanted(self.connection, self.directory, self.peer.id, subject).await?;
             if !claimed_ids.contains(&remote_id) {
                 let remote_name = self.lists[list_index(kind)].name_of(&remote_id);
                 let name = content.map_or(remote_name, |content| content.name().to_owned());
@@ -423,7 +463,7 @@ impl<'a> Comparer<'a> {
             self.note_lost_link(subject, &remote_id);
             if let Some(content) = content {
                 let difference = self.compare_unlinked(&content, Action::Restore).await?;
-                self.comparison.differences.push(difference);
+                self.comparison.differences.extend(difference);
             }
         }
         Ok(())
@@ -434,9 +474,20 @@ impl<'a> Comparer<'a> {
         &mut self,
         content: &DesiredResource,
         action: Action,
-    ) -> Result<Difference, CompareError> {
-        let mut difference =
-            self.match_unlinked(content).await?.unwrap_or_else(|| Difference::from_desired(action, content, None));
+    ) -> Result<Option<Difference>, CompareError> {
+        let mut difference = match self.match_unlinked(content).await? {
+            Some(difference) => difference,
+            // A disabled user whom the destination lacks is in the wanted state. If the list may have skipped that
+            // user, the repair's delivery searches.
+            None if content.is_disabled() => {
+                if !self.lists[list_index(content.subject)].may_be_incomplete {
+                    self.comparison.left_alone.insert(content.subject.id());
+                }
+                return Ok(None);
+            }
+            None => Difference::from_desired(action, content, None),
+        };
+
         match (content.subject, difference.action, difference.remote_id.clone()) {
             (Subject::User(_), ..) => {
                 self.memberships.note_unlinked(content, &difference, self.comparison.differences.len())
@@ -446,17 +497,18 @@ impl<'a> Comparer<'a> {
             }
             _ => {}
         }
-        Ok(difference)
+        Ok(Some(difference))
     }
 
     /// Decides about an unlinked resource with the subject's `externalId` or name.
     async fn match_unlinked(&mut self, content: &DesiredResource) -> Result<Option<Difference>, sqlx::Error> {
-        let Some(slot) = self.lists[list_index(content.subject)].unlinked.find(content) else { return Ok(None) };
+        let RemoteListing { names, unlinked, .. } = &mut self.lists[list_index(content.subject)];
+        let Some(slot) = unlinked.find(content) else { return Ok(None) };
         let Some(unlinked) = slot else { return Ok(None) };
         let their_external_id = unlinked.external_id.as_deref();
         if let Some(external_id) = their_external_id.filter(|id| *id != content.external_id())
             && let Some(other) = subject_by_external_id(self.connection, self.directory, content, external_id).await?
-            && read_subject_state(self.connection, self.directory, self.peer.id, other).await?.0.is_some()
+            && read_wanted(self.connection, self.directory, self.peer.id, other).await?.is_some()
         {
             // It is the resource of another subject, which has given up the name.
             return Ok(None);
@@ -473,6 +525,10 @@ impl<'a> Comparer<'a> {
         let mut difference = Difference::from_desired(action, content, Some(unlinked.id.to_string()));
         if let Action::Link | Action::TakeOver = action {
             difference.is_enabled = unlinked.is_enabled;
+            difference.is_named_by_address = names.get(&unlinked.id).is_some_and(|name| {
+                !name.eq_ignore_ascii_case(content.name()) && content.has_verified_address(name, &[])
+            });
+            difference.needs_member_check = matches!(content.subject, Subject::Group(_)) && their_external_id.is_none();
             if unlinked.is_enabled && content.is_disabled() {
                 difference.attributes.push(ACTIVE_ATTRIBUTE.to_owned());
             }
@@ -496,10 +552,6 @@ impl<'a> Comparer<'a> {
         }
         self.comparison.gaps.extend(list.may_be_incomplete.then_some(Gap::Unmanaged { kind: kind.kind() }));
         Ok(())
-    }
-
-    async fn read_state(&mut self, subject: Subject) -> Result<DesiredAndLink, sqlx::Error> {
-        read_subject_state(self.connection, self.directory, self.peer.id, subject).await
     }
 
     fn report_progress(&mut self) {

@@ -6,8 +6,11 @@
 //!
 //! Such a repair cannot remove unmanaged users. It takes a plain 400 for "no member", so it removes no one at a
 //! destination that answers every removal by filter like that.
+//!
+//! A group that only has the right name may be the destination's own, such as that of its administrators. Only a
+//! takeover links it if it has members who do not belong, or if its members cannot be read.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use uuid::Uuid;
 
@@ -142,6 +145,9 @@ impl Comparer<'_> {
         difference.joining.sort_unstable();
         difference.leaving.sort_unstable();
         difference.members = Some(joining.into_iter().chain(leaving).chain(sent_but_lacking).collect());
+        if difference.needs_member_check && !difference.leaving.is_empty() {
+            require_takeover(difference, self.comparison.takeover_by.is_some(), &mut self.comparison.left_alone);
+        }
         Ok(())
     }
 
@@ -171,13 +177,22 @@ impl Comparer<'_> {
         // requests.
         let seems_to_hide = unseen.iter().any(|group| group.may_lack_members);
 
-        let Comparison { differences, gaps, .. } = &mut self.comparison;
+        let Comparison { differences, gaps, left_alone, takeover_by, .. } = &mut self.comparison;
         let groups =
             differences.iter().enumerate().filter(|(_, difference)| difference.kind == Subject::ANY_GROUP.kind());
         let indices: HashMap<Option<Uuid>, usize> = groups.map(|(index, difference)| (difference.id, index)).collect();
         let mut unchecked_groups = Vec::new();
         for UnseenGroup { difference, may_lack_members, non_members, .. } in unseen {
             gaps.push(Gap::Members { group: difference.name.clone() });
+            let found = indices.get(&difference.id).map(|index| &mut differences[*index]);
+            if let Some(by_name) = found.filter(|found| found.needs_member_check) {
+                require_takeover(by_name, takeover_by.is_some(), left_alone);
+                if by_name.action == Action::Foreign {
+                    by_name.attributes.push(MEMBERS_ATTRIBUTE.to_owned());
+                    continue;
+                }
+            }
+
             let blind_removals = non_members.filter(|ids| seems_to_hide || ids.is_empty());
             if blind_removals.is_none() {
                 unchecked_groups.push(difference.name.clone());
@@ -196,5 +211,17 @@ impl Comparer<'_> {
             planned.attributes.push(MEMBERS_ATTRIBUTE.to_owned());
         }
         gaps.extend((!unchecked_groups.is_empty()).then_some(Gap::FormerMembers { groups: unchecked_groups }));
+    }
+}
+
+/// Replaces the plan to link a group by its name. Without a takeover, the group gets no delivery, because that could
+/// take hidden members for none.
+fn require_takeover(difference: &mut Difference, is_takeover: bool, left_alone: &mut HashSet<Uuid>) {
+    if is_takeover {
+        difference.action = Action::TakeOver;
+    } else {
+        difference.action = Action::Foreign;
+        difference.joining.clear();
+        left_alone.extend(difference.id);
     }
 }

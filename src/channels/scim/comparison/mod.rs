@@ -28,7 +28,8 @@ impl Scim {
     /// Reads all users and groups of a destination, also of a held one, and compares them with the directory's. It
     /// changes nothing, here or there; [`repair`](Self::repair) does.
     ///
-    /// With `takeover_by`, it also plans to link the users and groups that carry another provider's `externalId`.
+    /// With `takeover_by`, it also plans to link the users and groups that carry another provider's `externalId`,
+    /// and the groups that have the same name and members of their own.
     ///
     /// It sends one request at a time, within
     /// [`Limits::owner_per_second`](crate::model::limits::Limits::owner_per_second), and waits as long as the
@@ -40,6 +41,7 @@ impl Scim {
     ///
     /// Only the attributes that Postrider sends are compared, without regard to the case of user names and addresses or
     /// the order of lists. A value that the destination rewrites, such as a name that it shortens, differs every time.
+    /// A `userName` that is the user's address does not differ.
     ///
     /// ```no_run
     /// use postrider::Recorder;

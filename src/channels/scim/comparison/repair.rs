@@ -1,18 +1,17 @@
 //! Writes the result of a comparison to the links, and records the deliveries that follow from them.
 
 use serde_json::json;
-use sqlx::types::Json;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
 use super::error::CompareError;
 use super::report::{Action, Comparison, Difference, DoubtedLink, Repaired};
-use crate::channels::scim::content::enabled_user_digests;
+use crate::channels::scim::content::ACTIVE_ATTRIBUTE;
 use crate::channels::scim::dirty::mark_dirty;
 use crate::channels::scim::links::{ResourceLink, delete_link, insert_if_absent};
 use crate::channels::scim::shared_ids::mark_in_doubt;
 use crate::channels::scim::subject::Subject;
-use crate::channels::scim::synchronise::synchronise_except;
+use crate::channels::scim::synchronise::{Known, synchronise_except};
 use crate::channels::scim::{Destinations, Scim, Synchronised};
 use crate::host::recorder::Recorder;
 use crate::identity::directory::ids::DestinationId;
@@ -47,10 +46,9 @@ impl Scim {
             progress(Repaired { taken_over, ..Repaired::default() });
         }
         let repaired = |Synchronised { recorded, superseded, .. }| Repaired { recorded, superseded, taken_over };
-        let equal = comparison.equal_accounts.clone();
         let progress = &mut |done| progress(repaired(done));
-        let needless = comparison.needless_deletions.clone();
-        let done = synchronise_except(connection, recorder, &*self.directory, id, equal, needless, progress).await?;
+        let known = Known { left_alone: &comparison.left_alone, gone: &comparison.needless_deletions };
+        let done = synchronise_except(connection, recorder, &*self.directory, id, known, progress).await?;
         // Nothing is recorded for a destination that has been removed.
         lock_destination(connection, id).await?;
         Ok(repaired(done))
@@ -137,11 +135,18 @@ async fn link_found_resource(
     remote_id: &str,
     difference: &Difference,
 ) -> Result<bool, sqlx::Error> {
-    // This spares the search for the groups of a user who is enabled again.
-    let content = Json(if difference.is_enabled { enabled_user_digests() } else { Default::default() });
-    let link = ResourceLink { content, ..ResourceLink::for_adopted_resource(subject, remote_id.to_owned(), None) };
-    // The host may remove the subject before its first delivery, and a later comparison then needs a proof.
-    let link = link.with_found_name(subject, &difference.name);
+    let mut link = ResourceLink::for_adopted_resource(subject, remote_id.to_owned(), None);
+    if difference.is_enabled {
+        // This spares the search for the groups of a user who is enabled again.
+        link = link.with_confirmed(ACTIVE_ATTRIBUTE, true);
+    }
+    link = if difference.is_named_by_address {
+        // The host's name counts as sent, because it would overwrite the address.
+        link.with_confirmed(subject.name_attribute(), difference.name.as_str())
+    } else {
+        // The host may remove the subject before its first delivery, and a later comparison then needs a proof.
+        link.with_found_name(subject, &difference.name)
+    };
 
     let is_new = insert_if_absent(connection, destination, subject, &link).await?;
     if let Some(members) = &difference.members {

@@ -25,9 +25,10 @@ pub struct Comparison {
     /// The things that could not be compared.
     #[serde(rename = "not_compared")]
     pub gaps: Vec<Gap>,
-    /// The accounts that are the same at the destination and in their links.
+    /// The subjects that need no delivery: accounts that are in their wanted state, and groups that only a takeover may
+    /// link.
     #[serde(skip)]
-    pub(super) equal_accounts: HashSet<Uuid>,
+    pub(super) left_alone: HashSet<Uuid>,
     /// The remote id in each link whose resource is gone or is someone else's.
     #[serde(skip)]
     pub(super) lost_links: HashMap<Subject, String>,
@@ -54,7 +55,7 @@ impl Comparison {
             compared: 0,
             differences: Vec::new(),
             gaps: Vec::new(),
-            equal_accounts: HashSet::new(),
+            left_alone: HashSet::new(),
             lost_links: HashMap::new(),
             doubted_links: HashMap::new(),
             needless_deletions: HashSet::new(),
@@ -91,11 +92,12 @@ pub struct Difference {
     pub name: String,
     /// The destination's id of the resource, or of the one that holds the name.
     pub remote_id: Option<String>,
-    /// The names of the attributes that differ. A conflict about a link has `id`.
+    /// The names of the attributes that differ. A conflict about a link has `id`, and a foreign group whose members
+    /// cannot be read has `members`.
     pub attributes: Vec<String>,
     /// The names of the members that a group lacks there.
     pub joining: Vec<String>,
-    /// The names of its members there who do not belong.
+    /// The names of its members there who do not belong. Only a takeover removes those of a foreign group.
     pub leaving: Vec<String>,
     /// The remote ids of both, and of the members that the link has and the destination lacks. If the members cannot be
     /// read, those of the linked users who do not belong.
@@ -104,6 +106,12 @@ pub struct Difference {
     /// Whether the user to link is enabled there.
     #[serde(skip)]
     pub(super) is_enabled: bool,
+    /// Whether the user to link has the account's address as `userName` there, and keeps it.
+    #[serde(skip)]
+    pub(super) is_named_by_address: bool,
+    /// Whether only its name speaks for the group to link, so that it must have no members of its own.
+    #[serde(skip)]
+    pub(super) needs_member_check: bool,
 }
 
 impl Difference {
@@ -119,6 +127,8 @@ impl Difference {
             leaving: Vec::new(),
             members: None,
             is_enabled: false,
+            is_named_by_address: false,
+            needs_member_check: false,
         }
     }
 
@@ -147,7 +157,7 @@ impl fmt::Debug for Difference {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Action {
-    /// Creates a resource that the destination has never had.
+    /// Creates a resource that the destination has never had. A disabled user is neither created nor restored.
     Create,
     /// Creates a resource again that the destination has lost. Another resource may have the former id now.
     Restore,
@@ -157,7 +167,8 @@ pub enum Action {
     Delete,
     /// Links a resource that has the subject's `externalId`, or none, and updates it.
     Link,
-    /// Links a resource that has another provider's `externalId`, and updates it.
+    /// Links a resource that has another provider's `externalId`, or a group that may have members of its own, and
+    /// updates it.
     TakeOver,
     /// Leaves a resource with the subject's name alone, which a takeover would link. The destination may refuse the
     /// subject.
@@ -247,7 +258,7 @@ pub struct ComparisonProgress {
 pub struct Repaired {
     /// The number of deliveries recorded.
     pub recorded: u64,
-    /// The number of older deliveries that were cancelled because the new ones replace them, including failed ones.
+    /// The number of older deliveries that were cancelled, because a new one replaces them or nothing differs.
     pub superseded: u64,
     /// The number of another provider's users and groups that are now linked.
     pub taken_over: u64,

@@ -9,6 +9,7 @@ use crate::channels::scim::content::{ACTIVE_ATTRIBUTE, DesiredResource, digest_o
 pub(super) struct UnlinkedResource {
     pub(super) id: Box<str>,
     pub(super) external_id: Option<Box<str>>,
+    /// A user's addresses, including a `userName` that is one.
     pub(super) emails: Box<[String]>,
     pub(super) is_enabled: bool,
     /// Whether another resource has its name, with or without a link.
@@ -19,10 +20,11 @@ pub(super) struct UnlinkedResource {
 
 impl UnlinkedResource {
     pub(super) fn new(id: &str, resource: &Resource) -> Self {
+        let name_as_address = resource.user_name.iter().filter(|name| name.contains('@'));
         Self {
             id: id.into(),
             external_id: resource.external_id.as_deref().map(Box::from),
-            emails: resource.emails.as_slice().into(),
+            emails: resource.emails.iter().chain(name_as_address).cloned().collect(),
             is_enabled: resource.attributes.values_at(ACTIVE_ATTRIBUTE) == ["true"],
             shares_name: false,
             is_conflicting: false,
@@ -58,10 +60,13 @@ impl UnlinkedResources {
         }
     }
 
-    /// The slot of the resource with the subject's `externalId`, or else with its name. Empty it to claim the resource.
+    /// The slot of the resource with the subject's `externalId`, or else with its name, or else with a verified address
+    /// as its name. Empty it to claim the resource.
     pub(super) fn find(&mut self, content: &DesiredResource) -> Option<&mut Option<UnlinkedResource>> {
         let own = self.by_external_id.get(digest_of(&content.external_id().into()).as_str());
-        self.all.get_mut(*own.or_else(|| self.by_name.get(&*content.name().to_lowercase()))?)
+        let addresses = content.addresses().filter(|address| content.has_verified_address(address, &[]));
+        let mut names = std::iter::once(content.name()).chain(addresses);
+        self.all.get_mut(*own.or_else(|| names.find_map(|name| self.by_name.get(&*name.to_lowercase())))?)
     }
 
     /// Claims the resource whose `externalId` has this digest.

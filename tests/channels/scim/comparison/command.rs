@@ -34,7 +34,7 @@ async fn the_command_lists_differences_repairs_them_and_takes_over_only_if_it_is
     std::fs::write(scratch.join("app"), format!("Bearer {TOKEN}")).unwrap();
 
     let dry = sync(&["--dry-run"]).await;
-    assert!(dry.stderr.contains("of another provider: 1; --take-over"), "{dry:?}");
+    assert!(dry.stderr.contains("of another provider or administrator: 1; --take-over"), "{dry:?}");
     assert_eq!(
         dry.ok(),
         "update     user   ada: active\n\
@@ -81,4 +81,9 @@ async fn the_command_lists_differences_repairs_them_and_takes_over_only_if_it_is
     let in_doubt = format!("conflict   user   eve: its id {id} may be someone else's by now, so nothing is sent\n");
     let dry = sync(&["app", "--dry-run"]).await;
     assert!(dry.stdout.contains(&in_doubt) && dry.stderr.contains("in conflict: 1"), "{dry:?}");
+
+    mock.put("Groups", &json!({ "displayName": "Admins", "members": site.users(&["ada"]) }));
+    world.group("Admins").await;
+    let dry = sync(&["app", "--dry-run"]).await.ok();
+    assert!(dry.contains("foreign    group  Admins: has members of its own; a takeover would remove ada\n"), "{dry}");
 }

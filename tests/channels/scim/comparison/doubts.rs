@@ -2,6 +2,8 @@
 
 use postrider::channels::scim::resend;
 use postrider::identity::{AccountId, ReferenceDirectory};
+use postrider::queue::{Operator, retry};
+use postrider_actors::DeliveryId;
 use serde_json::{Value, json};
 
 use crate::scim::fixture::Imitated;
@@ -186,4 +188,23 @@ async fn a_name_alone_does_not_end_the_doubt_if_other_users_show_an_external_id(
 
     assert_eq!(repair(&site).await, ["Conflict eve id"]);
     assert_eq!((site.mock.named("eve"), failures(&site).await), (namesake, vec!["failed unproven_link".to_owned()]));
+}
+
+/// That is the advice of `unproven_link`, which a host with its own directory can follow too.
+#[tokio::test]
+async fn a_retry_ends_the_doubt_once_the_edit_is_undone() {
+    let site = Imitated::new(WITHOUT_EXTERNAL_IDS).await;
+    let world = &site.world;
+    site.staff().await;
+    edit_profile(&site, "ben", "ben");
+    repair(&site).await;
+    let failed = world.rows().await.into_iter().find(|row| row.status == "failed").unwrap();
+
+    site.mock.set("ben", "emails", json!([{ "value": "ben@a.example" }]));
+    let connection = &mut world.database.connect().await;
+    retry(connection, DeliveryId::from_uuid(failed.id), &Operator::new("olga").unwrap()).await.unwrap();
+    world.deliver().await;
+
+    assert_eq!(failures(&site).await, [""; 0]);
+    assert_eq!(repair(&site).await, [""; 0]);
 }

@@ -3,6 +3,7 @@
 mod command;
 mod doubts;
 mod hidden_members;
+mod not_ours;
 mod seeded;
 
 use std::num::NonZeroU32;

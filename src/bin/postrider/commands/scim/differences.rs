@@ -41,7 +41,11 @@ impl SyncReport {
     /// The next steps for differences that a repair leaves.
     pub(super) fn advice(&self) -> impl Iterator<Item = String> {
         let next = [
-            (Action::Foreign, "of another provider", "--take-over with the destination's name links them"),
+            (
+                Action::Foreign,
+                "of another provider or administrator",
+                "--take-over with the destination's name links them",
+            ),
             (
                 Action::Conflict,
                 "in conflict",
@@ -62,6 +66,12 @@ fn format_difference(difference: &Difference) -> String {
         && let Some(id) = remote_id
     {
         return format!("conflict   {kind:<5}  {name}: its id {id} may be someone else's by now, so nothing is sent");
+    }
+
+    if matches!(action, Action::Foreign) && !(leaving.is_empty() && attributes.is_empty()) {
+        let why = format_members("has members of its own; a takeover would remove", leaving);
+        let why = why.as_deref().unwrap_or("may have members of its own, which the destination does not show");
+        return format!("foreign    {kind:<5}  {name}: {why}");
     }
 
     let (verb, why) = match action {

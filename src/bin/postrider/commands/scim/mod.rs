@@ -5,8 +5,10 @@ mod differences;
 mod sync;
 
 use clap::{Args, Subcommand, ValueEnum};
+use postrider::channels::scim::has_host_directory;
 use postrider::channels::scim::{ChangeMethod, DestinationDetails, DestinationSettings, Destinations};
 use postrider::keys::secrets::SecretRef;
+use sqlx::PgConnection;
 
 use self::sync::SyncArguments;
 use super::receivers::{self, NoArguments, ReceiverCommand, ReceiverFlags};
@@ -21,8 +23,10 @@ pub(crate) enum ScimCommand {
     /// An alias for the verbs of `scim` itself.
     #[command(subcommand, hide = true)]
     Destinations(ReceiverCommand<DestinationFlags>),
-    /// Compare destinations with every account and group, and send the differences. Older deliveries that are pending
-    /// or failed are cancelled, because this replaces them.
+    /// Compare destinations with every account and group, and send the differences. This replaces older pending
+    /// deliveries. A failed one stays until the new delivery has a result, or is cancelled if nothing differs.
+    ///
+    /// The command reads Postrider's tables, so it refuses to run if your service provisions from its own directory.
     ///
     /// A sync that reads stops after 24 hours at the latest. Differences do not change the exit code.
     Sync(Box<SyncArguments>),
@@ -78,7 +82,11 @@ impl ReceiverFlags for DestinationFlags {
         (format!("{status}: {unfinished} unfinished, {failed} failed{error}"), format!("--method {method}"))
     }
 
-    fn hint_after_add(&self, name: &str) -> String {
+    async fn hint_after_add(&self, connection: &mut PgConnection, name: &str) -> String {
+        // The destination exists by now, so an error must not fail the command. The sync checks again.
+        if has_host_directory(connection).await.unwrap_or(false) {
+            return "`scim::synchronise` in your service sends the existing accounts and groups".to_owned();
+        }
         format!("`postrider scim sync {name}` sends the existing accounts and groups")
     }
 }

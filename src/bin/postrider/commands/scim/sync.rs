@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use clap::{ArgGroup, Args};
 use postrider::channels::Scim;
+use postrider::channels::scim::has_host_directory;
 use postrider::channels::scim::{
     Action, ComparisonProgress, Repaired, ScimDestination, SynchroniseError, Synchronised, destinations, resend,
     synchronise,
@@ -40,15 +41,16 @@ pub(crate) struct SyncArguments {
     /// The destination's id or name. Default: all destinations.
     id: Option<String>,
     /// Read the destination's users and groups, to find what was changed there. It needs the secret and the network of
-    /// `serve`. Without this flag, the command compares with the state that Postrider last sent.
+    /// `serve`. Without this flag, the command compares with the state that Postrider last sent, and each disabled
+    /// user whom the destination is not known to have counts as a change, which only searches for that user.
     #[arg(long, group = "reads")]
     read: bool,
     /// Read the destination, list the differences, and change nothing.
     #[arg(long, group = "reads")]
     dry_run: bool,
-    /// Read the destination, and also link the users and groups that a former provider has created there. A user needs
-    /// the same name and a verified address, a group the same name. This is stored in the history, and cannot be
-    /// undone.
+    /// Read the destination, and also link the users and groups that a former provider has created there, and groups
+    /// that have members of their own. A user needs the same name and a verified address, a group the same name. This
+    /// is stored in the history, and cannot be undone.
     #[arg(long, group = "reads", requires = "id")]
     take_over: bool,
     /// Send every account and group again, without reading the destination.
@@ -75,6 +77,7 @@ pub(super) async fn run(global: &GlobalArguments, arguments: &SyncArguments) -> 
         global,
         "the changes recorded so far are sent; run the command again",
         async |connection| {
+            refuse_host_directory(connection).await?;
             let destinations = select_destinations(connection, arguments.id.as_deref()).await?;
             if !arguments.dry_run {
                 reassign_free_addresses(connection).await?;
@@ -96,6 +99,17 @@ pub(super) async fn run(global: &GlobalArguments, arguments: &SyncArguments) -> 
         },
     )
     .await
+}
+
+async fn refuse_host_directory(connection: &mut PgConnection) -> Result<(), Failure> {
+    if !has_host_directory(connection).await.map_err(query_failure("looking for a service's own directory"))? {
+        return Ok(());
+    }
+    let what = "your service provisions from its own directory, and this command would take its accounts for deleted";
+    Err(Failure::new(Exit::Usage, what).advise(
+        "call `scim::synchronise`, `scim::resend`, or `Scim::compare` and `Scim::repair` in that service; if it is \
+         retired, or only wraps Postrider's tables, follow \"Beside postrider serve\" in docs/auth-service.md",
+    ))
 }
 
 async fn select_destinations(

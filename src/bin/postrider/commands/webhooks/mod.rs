@@ -138,7 +138,7 @@ impl ReceiverFlags for EndpointFlags {
         (since.map_or("enabled".to_owned(), |since| format!("failing since {since}")), settings)
     }
 
-    fn hint_after_add(&self, name: &str) -> String {
+    async fn hint_after_add(&self, _: &mut PgConnection, name: &str) -> String {
         if self.keys.webhook_key.iter().any(Key::is_text) {
             return format!("`postrider webhooks secret {name}` prints the secret for its receiver");
         }
