@@ -215,3 +215,22 @@ async fn a_join_that_only_a_proxy_has_confirmed_twice_is_sent_again() {
     let proxy = outage(Fault::Empty200, Some(2), 5);
     assert_converges(&[ConfirmsWithEmpty200], &[proxy, Host(Join("cyd", "millers"))]).await;
 }
+
+#[tokio::test]
+async fn a_return_that_a_restart_of_the_database_interrupts_can_be_undone() {
+    let restart = Interrupt(Interruption::DatabaseRestart, 0);
+    let steps = [Host(Disable("cyd")), Pass(60), restart, Host(Enable("cyd")), Pass(0), Host(Disable("cyd"))];
+    assert_converges(&[], &steps).await;
+}
+
+#[tokio::test]
+async fn a_removal_from_a_small_group_that_a_crash_interrupts_can_be_undone() {
+    let crash = Interrupt(Interruption::Crash, 0);
+    assert_converges(&[], &[crash, Host(Leave("bea", "millers")), Pass(0), Host(Join("bea", "millers"))]).await;
+}
+
+#[tokio::test]
+async fn a_retried_join_erases_no_member_whom_the_destination_hides() {
+    let steps = [AddOwnMember("millers"), outage(Fault::Empty200, None, 100), Host(Join("cyd", "millers"))];
+    assert_converges(&[IsWriteOnly], &steps).await;
+}
