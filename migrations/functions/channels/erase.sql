@@ -158,7 +158,7 @@ begin
         raise notice 'postrider: erase found no account and no delivery of this person'
             using hint = 'Pass your own id of the account, not its user name.';
     end if;
-    -- Messages that end the person's access elsewhere must still be sent. A failure must not block them.
+    -- Messages that end the person's access elsewhere must still be sent. A later SCIM change replaces a failed one.
     ids := array(
         select d.id
           from postrider.deliveries d
@@ -169,7 +169,7 @@ begin
                         d.status = 'pending'
                         or not exists (select from postrider.deliveries later
                                         where later.channel = 'scim' and later.status = 'pending' and later.owner = d.owner
-                                          and later.subject = d.subject and later.ordinal > d.ordinal)
+                                          and later.subject = d.subject and (later.created_at, later.id) > (d.created_at, d.id))
                     when d.channel in ('ssf_poll', 'ssf_push') then
                         d.payload -> 'event' = '"account-purged"'
                         or (d.status = 'pending' and d.payload -> 'event' ?| '{session_revoked,account_disabled}')

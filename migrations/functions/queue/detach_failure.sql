@@ -5,7 +5,7 @@ create or replace function postrider.detach_failure() returns trigger
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
 as $$
 begin
-    update postrider.deliveries d set ordering_key = null, ordinal = null where d.id = new.id;
+    update postrider.deliveries d set ordering_key = null, ordinal = null, claimable = true where d.id = new.id;
 
     -- Cleanup finds a key only through its latest delivery. So a key that has no later one is forgotten here.
     perform from postrider.delivery_orderings o

@@ -2872,7 +2872,7 @@ create or replace function postrider.detach_failure() returns trigger
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
 as $$
 begin
-    update postrider.deliveries d set ordering_key = null, ordinal = null where d.id = new.id;
+    update postrider.deliveries d set ordering_key = null, ordinal = null, claimable = true where d.id = new.id;
 
     -- Cleanup finds a key only through its latest delivery. So a key that has no later one is forgotten here.
     perform from postrider.delivery_orderings o
@@ -4687,7 +4687,7 @@ begin
         raise notice 'postrider: erase found no account and no delivery of this person'
             using hint = 'Pass your own id of the account, not its user name.';
     end if;
-    -- Messages that end the person's access elsewhere must still be sent. A failure must not block them.
+    -- Messages that end the person's access elsewhere must still be sent. A later SCIM change replaces a failed one.
     ids := array(
         select d.id
           from postrider.deliveries d
@@ -4698,7 +4698,7 @@ begin
                         d.status = 'pending'
                         or not exists (select from postrider.deliveries later
                                         where later.channel = 'scim' and later.status = 'pending' and later.owner = d.owner
-                                          and later.subject = d.subject and later.ordinal > d.ordinal)
+                                          and later.subject = d.subject and (later.created_at, later.id) > (d.created_at, d.id))
                     when d.channel in ('ssf_poll', 'ssf_push') then
                         d.payload -> 'event' = '"account-purged"'
                         or (d.status = 'pending' and d.payload -> 'event' ?| '{session_revoked,account_disabled}')
