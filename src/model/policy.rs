@@ -14,7 +14,7 @@ use crate::model::service::{ChannelServingState, SharedSetting};
 /// The built-in channels whose owners are people, for code that has only a connection. The database stores no policies.
 pub(crate) const MAIL_CHANNELS: &[&str] = &[super::names::EMAIL, super::names::ANNOUNCEMENT];
 
-/// The channels in which a failure leaves its ordering key. Cleanup needs them also in a process that does not serve
+/// In these channels, a failure leaves its ordering key. Cleanup needs the list also in a process that does not serve
 /// them. The trigger `deliveries_detach_failure` has the same list.
 pub(crate) const DETACHING_CHANNELS: &[&str] = &[super::names::SCIM, super::names::SSF_PUSH];
 

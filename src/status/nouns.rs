@@ -62,8 +62,15 @@ impl ChannelNouns {
             (_, true) => format!("1 {singular} is waiting."),
             (_, false) => format!("{count} {plural} are waiting."),
         };
+
+        // A SCIM attempt sends the current state.
+        let is_carried = problem.channel == names::SCIM && problem.state != ProblemState::Failed;
         match problem.blocked {
             0 => own,
+            1 if is_carried => format!("{own} Each attempt also carries 1 later update."),
+            least if is_carried => {
+                format!("{own} Each attempt also carries {} later updates.", Counted { least, more: false })
+            }
             1 => format!("{own} 1 more is blocked, because it has the same ordering key."),
             least => format!(
                 "{own} {} more are blocked, because they have the same ordering key.",

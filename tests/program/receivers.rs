@@ -349,8 +349,9 @@ async fn a_retry_goes_to_the_corrected_url(site: ReceiverFixture) {
     }
     let ids = sqlx::query_scalar("select id::text from postrider.deliveries order by id");
     let ids: Vec<String> = ids.fetch_all(site.database.pool()).await.unwrap();
-    // The others have failed too, unless they wait behind the first.
-    let fail = "update postrider.deliveries set status = 'failed', last_error = '404' where claimable";
+    // The others have failed too, unless they wait behind the first. No security event waits behind a failure.
+    let fail =
+        "update postrider.deliveries set status = 'failed', last_error = '404' where claimable or channel = 'ssf_push'";
     sqlx::query(fail).execute(site.database.pool()).await.unwrap();
     let choice = if site.kind.command == "scim" { "--redirect-waiting" } else { "--keep-waiting" };
     site.set(&id, &["--url", &site.url("new"), choice]).await.ok();

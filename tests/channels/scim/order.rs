@@ -20,6 +20,7 @@ use crate::scim::backlog::assert_keys_are_sound;
 use crate::scim::fixture::{Imitated, SOON, ScimFixture};
 use crate::scim::front::{Behind, Request};
 use crate::scim::mock::{Mock, PLAIN, Profile};
+use crate::scim::remaining_access::summary;
 use support::eventually;
 
 const SHORT_NAMES: Profile = Profile { longest_user_name: 8, ..PLAIN };
@@ -113,6 +114,9 @@ async fn each_change_from_sql_or_rust_ends_a_backoff_once() {
         assert_eq!(attempts_in_backoff(world).await, n);
     }
 
+    let told = summary(world, &[]).await.stdout;
+    assert!(told.contains("Each attempt also carries") && !told.contains("blocked"), "{told}");
+
     let ada = world.database.scalar("select id from postrider_identity.accounts").await;
     world.change(ada, "update postrider_identity.accounts set handle = 'eve' where id = $1").await;
     world.settled().await;
@@ -185,6 +189,19 @@ async fn a_change_does_not_end_a_retry_after() {
     let waits = "select due_at between now() + interval '8 min' and now() + interval '10 min'
                    from postrider.deliveries where status = 'pending' and claimable";
     assert!(world.database.scalar::<bool>(waits).await);
+}
+
+/// The newer change is as old, so it could expire before its turn.
+#[tokio::test]
+async fn an_old_change_is_sent_although_a_newer_one_waits() {
+    let site = refusing_zoe("400 Bad Request").await;
+    let world = &site.world;
+    let changes = "select postrider.put_account('7', 'ida', null), postrider.put_account('7', 'eve', null);
+                   update postrider.deliveries set status_since = now() - interval '23 h' where status = 'pending';
+                   update postrider.deliveries set expires_at = now() where not claimable";
+    world.database.execute(changes).await;
+    world.deliver().await;
+    assert_eq!(user_names(&site), ["eve"]);
 }
 
 #[tokio::test]

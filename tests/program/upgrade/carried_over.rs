@@ -84,10 +84,11 @@ async fn what_an_earlier_release_left_pending_is_delivered() {
         let before = site.rows().await;
         let subsystem = site.world.start(&site.database).await;
         // Some deliveries must wait: until tomorrow, until a receiver fetches them, for the end of a hold, or behind a
-        // failure.
+        // failure. But cleanup frees the keys of SCIM changes and security events.
         let heads: Vec<_> =
             before.values().filter(|row| row.status == "failed" && row.ordering_key.is_some()).collect();
-        let blocked: Vec<_> = heads.iter().map(|row| (row.channel.clone(), row.ordering_key.clone())).collect();
+        let blocking = heads.iter().filter(|row| !["scim", "ssf_push"].contains(&row.channel.as_str()));
+        let blocked: Vec<_> = blocking.map(|row| (row.channel.clone(), row.ordering_key.clone())).collect();
         let waits = |row: &DeliveryRow| {
             let is_behind = blocked.contains(&(row.channel.clone(), row.ordering_key.clone()));
             is_behind || row.owner == "held" || is_for_later(row)
@@ -102,7 +103,7 @@ async fn what_an_earlier_release_left_pending_is_delivered() {
         let connection = &mut site.database.connect().await;
         let operator = Operator::new("a test").unwrap();
         assert!(queue::release(connection, &channel_name(), "held", &operator).await.unwrap());
-        for head in &heads {
+        for head in heads.iter().filter(|head| rows[&head.id].status == "failed") {
             queue::retry(connection, DeliveryId::from_uuid(head.id), &operator).await.unwrap();
         }
         site.succeed(&waiting.into_iter().filter(|row| !is_for_later(row)).chain(heads).collect::<Vec<_>>()).await;
