@@ -38,7 +38,7 @@ pub(super) async fn lock_account_groups(
     statement::query_scalar(select).bind(account).fetch_all(connection).await
 }
 
-/// Selects a [`ReferenceUser`] for each account `a`.
+/// Selects a [`ReferenceUser`] for each account `a`. Planner hint: `is true` rules out the partial indexes.
 macro_rules! select_users_sql {
     () => {
         "select a.id as account, a.handle, a.state, a.external_id,
@@ -55,9 +55,10 @@ macro_rules! select_users_sql {
                 select pg_catalog.array_agg(e.address order by e.id) as addresses,
                        pg_catalog.array_agg(e.is_primary order by e.id) as primaries
                   from postrider_identity.email_addresses e
-                 where e.account_id = a.id and e.verified_at is not null and e.removed_at is null) e on true"
+                 where e.account_id = a.id and (e.verified_at is not null and e.removed_at is null) is true) e on true"
     };
 }
+pub(crate) use select_users_sql;
 
 /// All that a destination receives of an account, from one snapshot.
 #[derive(sqlx::FromRow)]

@@ -42,6 +42,10 @@ pub(crate) fn read_timeout_error(error: LocalWaitError) -> QueueError {
     QueueError::TimedOut { during: ERROR_CONTEXT, deadline: error.waited }
 }
 
+fn kept_plans_purpose() -> CallPurpose {
+    CallPurpose::urgent(ERROR_CONTEXT).skip_transaction_check().with_plan_cache_mode(PlanCacheMode::Generic)
+}
+
 /// Lends connections to transports that read before they send. They come from Postrider's own pool, so a host that
 /// exhausts its pool delays no message. Only two are lent at once, so readers never take the connections that claims
 /// and outcomes need. Cheap to clone.
@@ -93,6 +97,16 @@ impl Reads {
         self.run(CallPurpose::urgent(ERROR_CONTEXT).skip_transaction_check(), work).await
     }
 
+    /// Like [`with_own_statements`](Self::with_own_statements), on the connection of
+    /// [`acquire_for_one_statement`](Self::acquire_for_one_statement). A kept plan may date from an empty table, so
+    /// each statement must leave the planner [only one access path](crate::queue::connection::plans).
+    pub(crate) async fn with_kept_plans<T>(
+        &self,
+        work: impl AsyncFnOnce(&mut PgConnection) -> Result<T, sqlx::Error>,
+    ) -> Result<T, QueueError> {
+        self.run(kept_plans_purpose(), work).await
+    }
+
     async fn run<T>(
         &self,
         purpose: CallPurpose,
@@ -106,10 +120,7 @@ impl Reads {
     /// Like [`connection`](Self::connection), for one statement that finds its rows by their key. A connection of the
     /// actors keeps the plan, and needs no test for an open transaction afterwards.
     pub(crate) async fn acquire_for_one_statement(&self) -> Result<Reading, QueueError> {
-        self.acquire(
-            CallPurpose::urgent(ERROR_CONTEXT).skip_transaction_check().with_plan_cache_mode(PlanCacheMode::Generic),
-        )
-        .await
+        self.acquire(kept_plans_purpose()).await
     }
 
     /// Checks `tables` before and after the read, because a policy or a row may change just then.
@@ -126,7 +137,7 @@ impl Reads {
     /// Fails if a row of `tables` is hidden. Call it before a missing row counts as gone, while you hold no connection.
     pub(crate) async fn require_visible(&self, tables: &[&str]) -> Result<(), QueueError> {
         let found =
-            self.with_connection(async |connection| check_hidden_rows(connection, tables, RowAccess::Read).await);
+            self.with_own_statements(async |connection| check_hidden_rows(connection, tables, RowAccess::Read).await);
         let Some(hidden) = found.await? else { return Ok(()) };
         warn_throttled(&hidden);
         Err(QueueError::Refused { during: "reading under row security", source: Box::new(hidden) })

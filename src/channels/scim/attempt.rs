@@ -8,6 +8,7 @@ use postrider_actors::internal::attempt_deadline;
 use postrider_actors::{Attempted, Lease, Outcome, Reason, RunningAttempt};
 
 use super::attempt_report::AttemptReport;
+use super::attempt_start::destination_id;
 use super::authorization::OAuthClients;
 use super::destinations::{ScimDestination, read_with_method};
 use super::dirty::HandledMarkCounts;
@@ -16,12 +17,11 @@ use super::order::StoredPayload;
 use super::peer::{RequestPurpose, ScimPeer};
 use super::provision::{AttemptSettings, Provisioner, read_error_outcome};
 use super::quirks::QuirkCache;
-use super::send_decision::{SendDecision, decide_send, destination_id};
+use super::send_decision::{SendDecision, decide_send};
 use super::subject::Subject;
 use crate::channels::origin::defer_to_other_directory;
 use crate::channels::start_queue::{StartQueue, defer_for_overload};
 use crate::identity::directory::ProvisioningDirectory;
-use crate::identity::reference_lookups::track;
 use crate::keys::secrets::{SecretError, Secrets};
 use crate::model::error_kinds::UP_TO_DATE;
 use crate::outbound::oauth::TokenError;
@@ -67,9 +67,7 @@ impl ScimSender {
         StoredPayload { subject, external_id }: StoredPayload,
         settings: &AttemptSettings,
     ) -> Attempted<Effect> {
-        let decision = reads
-            .with_connection(async |connection| track(decide_send(connection, directory, reads, lease, subject)).await);
-        let decision = self.starts.read_in_turn(reads.with_visibility_checks(super::REQUIRED_TABLES, decision)).await;
+        let decision = self.starts.read_in_turn(decide_send(directory, reads, lease, subject)).await;
         let (start, earlier_failures) = match decision {
             Ok(Ok(SendDecision::Send { start, earlier_failures })) => (start, earlier_failures),
             Ok(Ok(SendDecision::OtherDirectory)) => {

@@ -1,6 +1,8 @@
 //! Each change records a delivery, so a group that 2,500 people join has 2,500 in line. But every attempt sends the
 //! subject's current state, so the last one is enough. An attempt cancels those between itself and the last at once.
 
+use std::collections::HashSet;
+
 use postrider_actors::Delivery;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
@@ -12,6 +14,8 @@ use crate::queue::supersede_by_ids;
 const MAX_READ_DELIVERIES: i64 = 10_000;
 /// The most deliveries that one transaction cancels. An attempt that runs out of time keeps the earlier batches.
 const CANCEL_BATCH_SIZE: usize = 1000;
+/// The most subjects that one search for pending deliveries names or returns.
+const PENDING_BATCH_SIZE: usize = 1000;
 
 /// The other unfinished deliveries about the subject of an attempt.
 #[derive(Debug, Default, sqlx::FromRow)]
@@ -117,16 +121,44 @@ pub(super) async fn has_pending_delivery(
     subjects: &[Uuid],
     which: Pending,
 ) -> Result<bool, sqlx::Error> {
+    // A group may lack many members for good, such as its disabled ones, while few deliveries are pending.
+    if subjects.len() > PENDING_BATCH_SIZE {
+        let pending = list_pending_subjects(connection, destination, None, which, PENDING_BATCH_SIZE).await?;
+        let ids: HashSet<Uuid> = pending.iter().filter_map(|subject| subject.parse().ok()).collect();
+        let is_found = subjects.iter().any(|subject| ids.contains(subject));
+        if is_found || pending.len() < PENDING_BATCH_SIZE {
+            return Ok(is_found);
+        }
+    }
+
+    for batch in subjects.chunks(PENDING_BATCH_SIZE) {
+        if !list_pending_subjects(connection, destination, Some(batch), which, 1).await?.is_empty() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// The subjects of up to `limit` such deliveries, in any order. Without `among`, every subject counts.
+async fn list_pending_subjects(
+    connection: &mut PgConnection,
+    destination: DestinationId,
+    among: Option<&[Uuid]>,
+    which: Pending,
+    limit: usize,
+) -> Result<Vec<String>, sqlx::Error> {
     sqlx::query_scalar(
-        "select exists (
-             select from postrider.deliveries d
-              where d.channel = 'scim' and d.owner = $1 and d.subject = any ($2) and d.status = 'pending'
-                and ($3 or d.claimable and (d.last_error is null or d.last_error in ('429', 'database', 'replica_overloaded'))))",
+        "select d.subject from postrider.deliveries d
+          where d.channel = 'scim' and d.owner = $1 and d.status = 'pending' and d.subject is not null
+            and ($2::text[] is null or d.subject = any ($2))
+            and ($3 or d.claimable and (d.last_error is null or d.last_error in ('429', 'database', 'replica_overloaded')))
+          limit $4",
     )
     .bind(destination.to_string())
-    .bind(subjects.iter().map(Uuid::to_string).collect::<Vec<_>>())
+    .bind(among.map(|subjects| subjects.iter().map(Uuid::to_string).collect::<Vec<_>>()))
     .bind(which == Pending::Any)
+    .bind(i64::try_from(limit).unwrap_or(i64::MAX))
     .persistent(false)
-    .fetch_one(connection)
+    .fetch_all(connection)
     .await
 }

@@ -47,6 +47,8 @@ pub(super) struct DesiredResource {
     primary_email_only: bool,
     /// The remote ids of the group's members that the destination has.
     pub(super) members: RemoteIds,
+    /// See [`ResolvedMembers::shared`].
+    pub(super) shared_members: RemoteIds,
     /// The group's members that the destination lacks.
     pub(super) missing: Vec<Uuid>,
     /// See [`ResolvedMembers::unproven`].
@@ -75,9 +77,14 @@ impl DesiredResource {
 
     pub(super) fn from_group(subject: Subject, name: String, members: ResolvedMembers) -> Self {
         let attributes = Map::from_iter([("displayName".to_owned(), name.into())]);
-        let ResolvedMembers { there: members, missing, unproven: unproven_members, are_doubted: has_dirty_members } =
-            members;
-        Self { members, missing, unproven_members, has_dirty_members, ..Self::new(subject, attributes) }
+        Self {
+            members: members.there,
+            shared_members: members.shared,
+            missing: members.missing,
+            unproven_members: members.unproven,
+            has_dirty_members: members.are_doubted,
+            ..Self::new(subject, attributes)
+        }
     }
 
     /// Stands for a subject that the host has removed. A user who cannot be deleted is disabled.
@@ -94,6 +101,7 @@ impl DesiredResource {
             verified_emails: Vec::new(),
             primary_email_only: false,
             members: RemoteIds::default(),
+            shared_members: RemoteIds::default(),
             missing: Vec::new(),
             unproven_members: RemoteIds::default(),
             has_dirty_members: false,

@@ -94,7 +94,7 @@ pub enum DestinationRefused {
     Database(#[from] sqlx::Error),
 }
 
-type DestinationRow = (DestinationId, String, String, String, bool, Option<bool>, Option<String>);
+pub(super) type DestinationRow = (DestinationId, String, String, String, bool, Option<bool>, Option<String>);
 
 /// Selects destinations as a [`DestinationRow`].
 macro_rules! select_destinations_sql {
@@ -105,9 +105,10 @@ macro_rules! select_destinations_sql {
            from postrider_identity.scim_destinations d"
     };
 }
+pub(super) use select_destinations_sql;
 
 impl ScimDestination {
-    fn from_row(
+    pub(super) fn from_row(
         (id, name, base_url, secret, is_paused, patches, method): DestinationRow,
     ) -> Result<(Self, ChangeMethod), sqlx::Error> {
         let secret = secret.parse().map_err(sqlx::Error::decode)?;

@@ -17,6 +17,7 @@ struct Guide;
 
 mod attempt;
 mod attempt_report;
+mod attempt_start;
 mod authorization;
 mod backlog;
 mod body;

@@ -368,7 +368,7 @@ impl<'a> Provisioner<'a> {
             return Ok(false);
         }
         self.reads
-            .with_connection(async |connection| {
+            .with_own_statements(async |connection| {
                 has_pending_delivery(connection, self.destination.id, subjects, which).await
             })
             .await

@@ -2,19 +2,15 @@
 
 use std::time::Duration;
 
-use postrider_actors::{Attempted, Lease, Outcome, Reason};
-use sqlx::PgConnection;
+use postrider_actors::{Attempted, Lease, Outcome, QueueError, Reason};
 use uuid::Uuid;
 
+use super::attempt_start::read_start;
 use super::backlog::Backlog;
-use super::destinations::read_with_method;
 use super::failed_revocations::rejoin_order;
-use super::other_directory::needs_other_tables;
 use super::provision::StartingPoint;
 use super::subject::Subject;
-use super::subject_state::read_subject_state;
 use crate::identity::directory::ProvisioningDirectory;
-use crate::identity::directory::ids::DestinationId;
 use crate::queue::{Effect, Reads};
 
 /// An older delivery is sent even if a newer one waits, because that one may be about to expire.
@@ -31,43 +27,37 @@ pub(super) enum SendDecision {
     End(Attempted<Effect>),
 }
 
-/// An owner that is not a UUID gives the nil id, which no destination has.
-pub(super) fn destination_id(lease: &Lease) -> DestinationId {
-    DestinationId(Uuid::try_parse(&lease.delivery.owner).unwrap_or_default())
-}
-
 /// Decides whether to send now, and cancels the waiting deliveries that newer ones replace.
 pub(super) async fn decide_send(
-    connection: &mut PgConnection,
     directory: &dyn ProvisioningDirectory,
     reads: &Reads,
     lease: &Lease,
     subject: Subject,
-) -> Result<SendDecision, sqlx::Error> {
-    let id = destination_id(lease);
-    let Some((destination, method)) = read_with_method(&mut *connection, id).await? else {
+) -> Result<SendDecision, QueueError> {
+    let Some(start) = read_start(reads, directory, lease, subject).await? else {
         return Ok(SendDecision::End(Outcome::Cancelled { reason: Reason::ReceiverRemoved }.into()));
     };
     // A failed delivery leaves its ordering key. If an operator retries it, it must get back in line first.
     if lease.delivery.ordering_key.is_none() {
-        return Ok(SendDecision::End(rejoin_order(lease, destination, subject)));
+        return Ok(SendDecision::End(rejoin_order(lease, start.point.destination, subject)));
     }
-
-    let state = read_subject_state(&mut *connection, directory, id, subject).await?;
-    let (wanted, link) = &state;
-    if needs_other_tables(connection, directory, reads, lease, id, subject, wanted.is_some()).await? {
+    if start.needs_other_directory {
         return Ok(SendDecision::OtherDirectory);
     }
 
     // A first sync creates many users, so a creation leaves the rest of the backlog to the user's next delivery.
+    let (wanted, link) = &start.point.state;
     let is_first_attempt = lease.attempt == 1;
     let creates_user = matches!(subject, Subject::User(_)) && wanted.is_some() && link.is_none() && is_first_attempt;
-    let backlog = if creates_user {
-        Backlog::read_failures(connection, &lease.delivery).await?
-    } else {
-        Backlog::read(connection, &lease.delivery, wanted.is_some() || link.is_some()).await?
-    };
-    backlog.cancel_replaced(connection).await?;
+    let backlog = reads.with_own_statements(async |connection| {
+        if creates_user {
+            return Backlog::read_failures(connection, &lease.delivery).await;
+        }
+        let backlog = Backlog::read(connection, &lease.delivery, wanted.is_some() || link.is_some()).await?;
+        backlog.cancel_replaced(connection).await?;
+        Ok(backlog)
+    });
+    let backlog = backlog.await?;
 
     // Always send the first delivery about a subject, because groups wait for it. Repeat an attempt that may have
     // changed the resource without noting it. Send a delivery that has waited behind another one, or a subject that
@@ -77,6 +67,5 @@ pub(super) async fn decide_send(
         return Ok(SendDecision::End(Outcome::Cancelled { reason: Reason::Superseded }.into()));
     }
 
-    let start = Box::new(StartingPoint { destination, method, state });
-    Ok(SendDecision::Send { start, earlier_failures: backlog.failures })
+    Ok(SendDecision::Send { start: start.point, earlier_failures: backlog.failures })
 }

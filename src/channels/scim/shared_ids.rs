@@ -17,7 +17,7 @@ use super::links::{ResourceLink, delete_link, subjects_by_remote_id};
 use super::provision::{Provisioner, StepResult, is_gone, read_error_outcome};
 use super::remote_ids::RemoteIds;
 use super::subject::Subject;
-use super::subject_state::{DesiredAndLink, find_shared_members, read_subject_states};
+use super::subject_state::{DesiredAndLink, read_subject_states};
 use crate::identity::directory::ids::DestinationId;
 use crate::model::error_kinds::{ACCESS_REMAINS, UNPROVEN_LINK};
 
@@ -106,7 +106,6 @@ impl Provisioner<'_> {
     /// stays in doubt. Returns whether `state` is out of date now.
     pub(super) async fn resolve_shared_ids(&mut self, subject: Subject, state: &DesiredAndLink) -> StepResult<bool> {
         let (content, link) = state;
-        let destination = self.destination.id;
         let doubted_link = link.as_ref().filter(|link| link.is_shared || has_mark(link, ID_ATTRIBUTE));
         if let Some(link) = doubted_link {
             match self.read_linked_resource(subject, &link.remote_id).await? {
@@ -123,17 +122,8 @@ impl Provisioner<'_> {
         }
 
         // Check a group that seems up to date too. The ids stay the same if one of two members with one id leaves.
-        let shared_member_ids = match content {
-            Some(content) if !content.members.is_empty() => self
-                .reads
-                .with_connection(async |connection| {
-                    find_shared_members(connection, destination, &content.members).await
-                })
-                .await
-                .map_err(read_error_outcome)?,
-            _ => Vec::new(),
-        };
-        for remote_id in &shared_member_ids {
+        let shared_member_ids = content.as_ref().map(|content| content.shared_members.clone()).unwrap_or_default();
+        for remote_id in shared_member_ids.iter() {
             let remote = self.read_linked_resource(Subject::ANY_USER, remote_id).await?;
             self.settle_links(Subject::ANY_USER, remote_id, remote.as_ref()).await?;
         }

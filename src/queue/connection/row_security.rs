@@ -29,7 +29,7 @@ pub(crate) async fn check_hidden_rows(
     tables: &[&str],
     access: RowAccess,
 ) -> Result<Option<MissingRights>, sqlx::Error> {
-    // Each SCIM attempt asks twice, and the statement that reads policies takes long to plan.
+    // Attempts ask too, and the statement that reads policies takes long to plan.
     let has_policies =
         "select exists (select from pg_catalog.pg_class c where c.relname = any ($1::name[]) and c.relrowsecurity)";
     if !tables.is_empty()

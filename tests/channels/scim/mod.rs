@@ -4,6 +4,7 @@ mod backlog;
 mod checks;
 mod comparison;
 mod conflicts;
+mod costs;
 mod destinations;
 mod django;
 mod failed_revocations;

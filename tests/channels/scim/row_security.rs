@@ -1,17 +1,37 @@
-//! An account that row security hides is not a deleted one.
+//! A row that row security hides is not a deleted one.
 
 use std::sync::Arc;
 
-use postrider::channels::scim::synchronise;
-use postrider::identity::ReferenceDirectory;
+use async_trait::async_trait;
+use postrider::channels::Scim;
+use postrider::channels::scim::{Subject, synchronise};
+use postrider::identity::directory::{ProvisionedGroup, ProvisionedUser, ProvisioningDirectory};
+use postrider::identity::{AccountId, DestinationId, GroupId, ReferenceDirectory};
+use postrider::queue::Reads;
 use postrider::{Channel, Channels, Recorder, Subsystem, SubsystemConfig};
+use postrider_actors::{Outcome, Reason};
 use sqlx::postgres::PgConnectOptions;
-use sqlx::{AssertSqlSafe, Connection, PgConnection};
+use sqlx::{AssertSqlSafe, Connection, PgConnection, PgPool};
 
 use crate::scim::fixture::Imitated;
 use crate::scim::mock::PLAIN;
+use crate::scim::played::lease_about;
 use support::eventually;
 use support::program::TIMEOUT;
+
+/// Starts the channel with the role of the manual, because policies do not apply to the superuser.
+async fn start_with_policies(site: &Imitated) -> Subsystem {
+    let options: PgConnectOptions = site.world.database.url().parse().unwrap();
+    let channels = Channels::new(vec![Arc::new(site.world.channel()) as Arc<dyn Channel>]).unwrap();
+    Subsystem::spawn(options, channels, SubsystemConfig::default()).await.unwrap()
+}
+
+/// Makes one attempt with the role of the manual. Returns whether it was deferred for the database, without a request.
+async fn waits_for_database(site: &Imitated, channel: &Scim, subject: Subject) -> bool {
+    let reads = Reads::new(PgPool::connect(&site.world.database.url()).await.unwrap());
+    let outcome = channel.transport(&reads).attempt(&lease_about(site.destination, subject)).await.outcome;
+    matches!(outcome, Outcome::Deferred { reason: Reason::Database, .. }) && site.front.requests().is_empty()
+}
 
 #[tokio::test]
 async fn a_hidden_account_is_not_deleted_at_the_destination() {
@@ -21,10 +41,7 @@ async fn a_hidden_account_is_not_deleted_at_the_destination() {
     let hide = "alter table postrider_identity.accounts enable row level security;
                 create policy own on postrider_identity.accounts using (handle not like 'id%')";
     site.world.database.execute(hide).await;
-    // Policies do not apply to the superuser, so the actors need the role of the manual.
-    let options: PgConnectOptions = site.world.database.url().parse().unwrap();
-    let channels = Channels::new(vec![Arc::new(site.world.channel()) as Arc<dyn Channel>]).unwrap();
-    let subsystem = Subsystem::spawn(options, channels, SubsystemConfig::default()).await.unwrap();
+    let subsystem = start_with_policies(&site).await;
     let waits = "select exists (select from postrider.deliveries where status = 'pending' and last_error = 'database')";
     eventually(TIMEOUT, "the change waits", async || {
         sqlx::query_scalar(waits).fetch_one(site.world.pool()).await.unwrap()
@@ -32,6 +49,82 @@ async fn a_hidden_account_is_not_deleted_at_the_destination() {
     .await;
     subsystem.shut_down().await;
     assert!(site.front.requests().is_empty());
+}
+
+#[tokio::test]
+async fn no_hidden_address_member_group_link_or_destination_counts_as_removed() {
+    let site = Imitated::new(PLAIN).await;
+    let ([ada, ..], staff) = site.staff().await;
+    for (table, subject) in [
+        ("email_addresses", Subject::User(ada)),
+        ("scim_links", Subject::User(ada)),
+        ("scim_destinations", Subject::User(ada)),
+        ("group_members", Subject::Group(staff)),
+        ("groups", Subject::Group(staff)),
+    ] {
+        let alter = |how: &str| format!("alter table postrider_identity.{table} {how} row level security");
+        site.world.database.execute(&alter("enable")).await;
+        assert!(waits_for_database(&site, &site.world.channel(), subject).await, "{table}");
+        site.world.database.execute(&alter("disable")).await;
+    }
+}
+
+/// Hides all accounts just before it reads one.
+struct HidesAccounts(PgPool);
+
+#[async_trait]
+impl ProvisioningDirectory for HidesAccounts {
+    async fn user(
+        &self,
+        connection: &mut PgConnection,
+        destination: DestinationId,
+        account: AccountId,
+    ) -> sqlx::Result<Option<ProvisionedUser>> {
+        sqlx::query("alter table postrider_identity.accounts enable row level security").execute(&self.0).await?;
+        ReferenceDirectory.user(connection, destination, account).await
+    }
+
+    async fn group(
+        &self,
+        _: &mut PgConnection,
+        _: DestinationId,
+        _: GroupId,
+    ) -> sqlx::Result<Option<ProvisionedGroup>> {
+        Ok(None)
+    }
+
+    async fn accounts(&self, _: &mut PgConnection, _: Option<AccountId>, _: u32) -> sqlx::Result<Vec<AccountId>> {
+        Ok(Vec::new())
+    }
+
+    async fn groups(&self, _: &mut PgConnection, _: Option<GroupId>, _: u32) -> sqlx::Result<Vec<GroupId>> {
+        Ok(Vec::new())
+    }
+}
+
+#[tokio::test]
+async fn an_account_that_is_hidden_during_an_attempt_is_not_deleted() {
+    let site = Imitated::new(PLAIN).await;
+    let ([ada, ..], _) = site.staff().await;
+    let channel = site.world.channel_over(Arc::new(HidesAccounts(site.world.pool().clone())));
+    assert!(waits_for_database(&site, &channel, Subject::User(ada)).await);
+}
+
+#[tokio::test]
+async fn changes_are_sent_under_a_policy_that_shows_every_row() {
+    let site = Imitated::new(PLAIN).await;
+    let ([ada, _, eve], staff) = site.staff().await;
+    let show = "alter table postrider_identity.accounts enable row level security;
+                create policy postrider on postrider_identity.accounts using (true)";
+    site.world.database.execute(show).await;
+    site.world.change(ada, "update postrider_identity.accounts set handle = 'ida' where id = $1").await;
+    site.world.join(staff, eve).await;
+
+    let subsystem = start_with_policies(&site).await;
+    site.world.settled().await;
+    subsystem.shut_down().await;
+    assert_eq!(site.mock.members("Staff"), ["ben", "eve", "ida"]);
+    assert_eq!(site.mock.named("ida")["externalId"], ada.to_string());
 }
 
 #[tokio::test]
