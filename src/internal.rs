@@ -58,8 +58,8 @@ pub mod diagnosis {
     pub use crate::queue::inspect::snapshot::begin_snapshot;
     pub use crate::status::delivery::DeliveryDetails;
     pub use crate::status::{
-        AccessWarning, Headline, Incident, IncidentReason, RemainingAccess, StatusReport, listed_event_type,
-        read_access_warnings, read_status, total_deliveries,
+        AccessReport, AccessWarning, Headline, Incident, IncidentReason, RemainingAccess, StatusReport,
+        listed_event_type, read_status, total_deliveries,
     };
 }
 

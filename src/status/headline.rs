@@ -3,7 +3,7 @@
 use chrono::{DateTime, TimeDelta, Utc};
 use serde::Serialize;
 
-use super::AccessWarning;
+use super::AccessReport;
 use crate::model::diagnosis::{
     ChannelOutcomes, DeliveryHealth, LOGIN_CRITICAL_CHANNELS, Severity, describe_restore, to_sentence,
 };
@@ -25,9 +25,9 @@ pub struct Headline {
 }
 
 impl Headline {
-    pub(crate) fn from_snapshot(
+    pub(super) fn from_snapshot(
         QueueSnapshot { context, verdicts, .. }: &QueueSnapshot,
-        access: &[AccessWarning],
+        access: &AccessReport,
     ) -> Self {
         let mut clauses = Vec::new();
         for nouns @ (channel, ..) in LOGIN_CRITICAL_CHANNELS {
@@ -51,8 +51,8 @@ impl Headline {
         let warnings = verdicts.iter().filter_map(|(channel, verdict)| channel_warning(channel, verdict));
         clauses.extend(warnings.map(|warning| (Severity::Warning, warning)));
         // The headline also reaches logs and monitors, so it has no names.
-        if !access.is_empty() {
-            let clause = "users may still have access at a SCIM destination, because a delivery has failed";
+        if access.needs_action() {
+            let clause = "users may still have access at a SCIM destination, because a change has not arrived";
             clauses.push((Severity::Warning, clause.to_owned()));
         }
 

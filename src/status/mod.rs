@@ -1,5 +1,5 @@
 //! Arranges what is wrong now for an operator: a headline, then one incident for each relay, customer or other
-//! receiver, the most urgent first. The admin page and `postrider deliveries summary` both show this.
+//! receiver, the most urgent first. The admin page, the API and `postrider deliveries summary` show this.
 
 mod access;
 pub(crate) mod delivery;
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use chrono::{DateTime, TimeDelta, Utc};
 use sqlx::PgConnection;
 
-pub use self::access::{AccessWarning, RemainingAccess, read_access_warnings};
+pub use self::access::{AccessReport, AccessWarning, RemainingAccess};
 pub use self::headline::Headline;
 #[cfg(feature = "http")]
 pub(crate) use self::headline::{format_delivered_ratio, success_label};
@@ -47,7 +47,11 @@ pub struct StatusReport {
     /// Whether resets and logouts are being delivered.
     pub headline: Headline,
     /// The users who may still have access at a SCIM destination, however old the failure is.
-    pub access: Vec<AccessWarning>,
+    pub access: AccessReport,
+    /// The result of [`problems`](crate::queue::problems) at the same moment, with the names of receivers.
+    pub problems: Vec<Problem>,
+    /// The reason why receivers have only their ids, if their names could not be read.
+    pub naming_error: Option<String>,
     /// The most urgent first.
     pub incidents: Vec<Incident>,
     /// Old failures that hold nothing up.
@@ -58,11 +62,6 @@ pub struct StatusReport {
 }
 
 impl StatusReport {
-    /// The result of [`problems`](crate::queue::problems) at the same moment, without reading the queue again.
-    pub fn problems(&self) -> Vec<Problem> {
-        self.snapshot.problems()
-    }
-
     /// Whether the replica's only problem is restarts that are over. Views show it below the problems that last.
     pub fn has_recovered(&self, replica: &ReplicaTrouble) -> bool {
         self.snapshot.context.reports.iter().any(|report| report.id == replica.id && report.has_recovered())
@@ -113,17 +112,18 @@ pub fn read_status<'a>(
         let snapshot = QueueSnapshot::take(connection, channel, owner).await?;
         let now = snapshot.context.now;
         let recent = snapshot.context.recent_since;
+
+        // Programs get fewer problems than people. One look-up names the receivers of both lists.
+        let mut problems = snapshot.problems();
+        let count_for_programs = problems.len();
         let keeps_old_apart = true;
-        let mut problems = snapshot.merge_problems(MAX_LISTED_OWNERS, keeps_old_apart);
-        // A role that may only use the queue sees ids instead.
-        if let Err(error) = name_receivers(connection, &mut problems).await {
-            tracing::debug!(%error, "cannot read the names of receivers");
-        }
+        problems.extend(snapshot.merge_problems(MAX_LISTED_OWNERS, keeps_old_apart));
+        let naming_error = name_receivers(connection, &mut problems).await.err().map(|error| error.to_string());
+        let (old, current) = problems.drain(count_for_programs..).partition(Problem::is_stale);
 
         let has_scim = channel.is_none_or(|channel| channel == names::SCIM);
-        let access = if has_scim { read_access_warnings(connection, owner).await? } else { Vec::new() };
+        let access = if has_scim { AccessReport::read(connection, owner).await? } else { AccessReport::default() };
 
-        let (old, current) = problems.into_iter().partition(Problem::is_stale);
         let replicas = snapshot
             .context
             .reports
@@ -141,6 +141,8 @@ pub fn read_status<'a>(
             recent,
             headline: Headline::from_snapshot(&snapshot, &access),
             access,
+            problems,
+            naming_error,
             incidents,
             old,
             replicas,

@@ -1,81 +1,92 @@
-//! Finds who may still have access at a destination because a delivery has failed.
+//! Finds who may still have access at a destination, because a change is overdue. A change is *overdue* once an
+//! attempt has failed, its destination is held, or it has waited for two minutes. Until then it is on its way.
 //!
-//! The links know it for each revocation that was attempted. A revocation that waits behind another failure, or that
-//! has expired unsent, shows only as a difference between a link and Postrider's own accounts and groups.
+//! An attempt notes in the link whose access is to end. For a change that no attempt has read, Postrider's own accounts
+//! and groups show the same. A host's directory cannot be asked from here, so such a change is only a suspicion.
 //!
-//! The reader's role may lack any table of the identity schema. The result then has fewer names.
+//! The reader's role may lack any table of the identity schema. The result then has fewer names, and more suspicions.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::BTreeSet;
 
+use chrono::{DateTime, Utc};
 use serde_json::Value;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::content::{ACTIVE_ATTRIBUTE, digest_of};
 use crate::channels::origin::host_directory_mark;
+use crate::model::error_kinds::{ACCESS_REMAINS, AtFault, EARLIER_EVENT, KindRow, UNCONFIRMED_DELETION};
 use crate::model::sqlstate::has_code;
+use crate::queue::sql::attempt_field;
 
-/// The most failures that are read, as many as the summary counts. Failed revocations come first, and then the latest.
-const MAX_FAILURES: i64 = 10_000;
+/// The most failed, and the most waiting deliveries that are read, as many as the summary counts.
+const MAX_SAMPLED: i64 = 10_000;
 /// The most users and groups in a result.
 const MAX_HOLDERS: usize = 1000;
 /// The most members that are compared with their groups, small groups first.
-const MAX_COMPARED_MEMBERS: i64 = 50_000;
+const MAX_COMPARED_MEMBERS: i32 = 50_000;
 /// A schema, table or column does not exist, or the role may not read it.
 const UNREADABLE_CODES: &[&str] = &["3F000", "42P01", "42703", "42501"];
 
-/// A user, or the former members of a group, whose access has not been seen to end.
-#[derive(Debug)]
-pub(crate) struct AccessHolder {
+/// The delivery that stands for the overdue changes of one subject.
+#[derive(Debug, sqlx::FromRow)]
+pub(crate) struct OverdueChange {
     pub(crate) delivery: Uuid,
-    pub(crate) error: String,
     pub(crate) destination: Uuid,
-    /// `None` if all former members of the group are meant.
-    pub(crate) user: Option<Name>,
-    pub(crate) group: Option<Name>,
+    pub(crate) subject: Uuid,
+    pub(crate) is_group: bool,
+    /// The host's id, if the subject was removed.
+    pub(crate) external_id: Option<String>,
+    pub(crate) created_at: DateTime<Utc>,
+    pub(crate) has_failed: bool,
+    pub(crate) error: Option<String>,
+    /// Postrider's own tables decide about the subject.
+    pub(crate) is_in_own_tables: bool,
+    /// The error says that access may remain.
+    is_about_access: bool,
+    /// It has failed, or one of its attempts has.
+    has_fault: bool,
+    /// No attempt has read one of the subject's changes.
+    is_unread: bool,
+    is_sample_full: bool,
+    #[sqlx(skip)]
+    pub(crate) link: NotedAccess,
 }
 
-/// The best name that is known for a user or group.
-#[derive(Debug)]
-pub(crate) enum Name {
-    /// A user name, a group's name, or else the host's id.
-    Own(String),
-    /// The id at the destination.
-    Remote(String),
+/// The notes of attempts about a subject.
+#[derive(Debug, Default, sqlx::FromRow)]
+pub(crate) struct NotedAccess {
+    pub(crate) remote_id: Option<String>,
+    /// The subject has a link, or a POST may have created it.
+    may_exist: bool,
+    /// The host has disabled or removed the subject itself.
+    is_revoked: bool,
+    /// The remote ids of the members who have left.
+    leavers: Vec<String>,
+    member_count: i32,
+    /// Row security is on, and an account that it hides would look deleted.
+    may_hide_rows: bool,
+}
+
+/// A user, or the former members of a group, whose access has not been seen to end.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, sqlx::FromRow)]
+pub(crate) struct AccessHolder {
+    /// It is unknown whether the change takes access away. These sort last.
+    #[sqlx(default)]
+    pub(crate) is_suspicion: bool,
+    /// The index in [`AccessHolders::changes`].
+    #[sqlx(try_from = "i32")]
+    pub(crate) change: usize,
+    /// The remote id of a former member. `None` stands for the subject itself.
+    pub(crate) member: Option<String>,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct AccessHolders {
+    pub(crate) changes: Vec<OverdueChange>,
     pub(crate) holders: Vec<AccessHolder>,
     /// There may be more.
     pub(crate) is_truncated: bool,
-}
-
-#[derive(sqlx::FromRow)]
-struct Failure {
-    id: Uuid,
-    destination: Uuid,
-    subject: Uuid,
-    is_group: bool,
-    error: String,
-    /// It has left its ordering key, as only a failed revocation does.
-    is_detached: bool,
-    /// Postrider's own tables decide about the subject.
-    is_in_own_tables: bool,
-}
-
-/// Access that a failure leaves in doubt.
-#[derive(Default, sqlx::FromRow)]
-struct Doubt {
-    delivery: Uuid,
-    /// The remote id of the failure's subject.
-    link_id: Option<String>,
-    /// The remote id of the subject, or of one of its members.
-    remote_id: Option<String>,
-    /// A destination may number users and groups separately, so the ids alone cannot tell.
-    is_member: bool,
-    /// The member's account, if it has a link.
-    member: Option<Uuid>,
 }
 
 /// Reads the holders at all destinations, or at `owner`. Call it outside a transaction, because it ignores some errors.
@@ -83,222 +94,186 @@ pub(crate) async fn find_access_holders(
     connection: &mut PgConnection,
     owner: Option<&str>,
 ) -> Result<AccessHolders, sqlx::Error> {
-    let failures = read_failures(connection, owner).await?;
-    if failures.is_empty() {
+    let mut changes = read_overdue_changes(connection, owner).await?;
+    if changes.is_empty() {
         return Ok(AccessHolders::default());
     }
 
-    let mut doubts = match if_readable(read_noted_doubts(connection, &failures).await)? {
-        Some(doubts) => doubts,
-        None => {
-            // The links cannot be read. A failed revocation leaves its ordering key, so each detached failure counts.
-            let detached = failures.iter().filter(|failure| failure.is_detached);
-            detached.map(|failure| Doubt { delivery: failure.id, ..Doubt::default() }).collect()
+    let links = if_readable(read_noted_access(connection, &changes).await)?;
+    let has_links = links.is_some();
+    changes.iter_mut().zip(links.into_iter().flatten()).for_each(|(change, link)| change.link = link);
+
+    let mut compared = if has_links { choose_comparable(&changes) } else { BTreeSet::new() };
+    let revoked = if_readable(compare_with_own_tables(connection, &changes, &compared).await)?;
+    if revoked.is_none() {
+        compared.clear();
+    }
+
+    let mut holders = BTreeSet::from_iter(revoked.into_iter().flatten());
+    for (index, change @ OverdueChange { link, .. }) in changes.iter().enumerate() {
+        let holder = |is_suspicion, member| AccessHolder { is_suspicion, change: index, member };
+        holders.extend(link.leavers.iter().map(|id| holder(false, Some(id.clone()))));
+
+        // The deletion of a resource without a link leaves no note.
+        if link.is_revoked || (link.remote_id.is_none() && change.is_about_access) {
+            holders.insert(holder(false, None));
+        } else if !has_links || (link.may_exist && change.is_unread && !compared.contains(&index)) {
+            holders.insert(holder(true, None));
         }
-    };
-    doubts.extend(if_readable(read_unsent_revocations(connection, &failures).await)?.unwrap_or_default());
-    let is_truncated = doubts.len() > MAX_HOLDERS || failures.len() as i64 >= MAX_FAILURES;
-    doubts.truncate(MAX_HOLDERS);
+    }
 
-    // Both statements can find the same access, and a subject can have two failures.
-    let failures_by_id: HashMap<Uuid, &Failure> = failures.iter().map(|failure| (failure.id, failure)).collect();
-    let mut seen = HashSet::new();
-    let doubts: Vec<(&Failure, Doubt)> = doubts
-        .into_iter()
-        .filter_map(|doubt| Some((*failures_by_id.get(&doubt.delivery)?, doubt)))
-        .filter(|(failure, doubt)| seen.insert((failure.destination, failure.subject, doubt.remote_id.clone())))
-        .collect();
-
-    let (destinations, subjects): (Vec<Uuid>, Vec<Uuid>) = doubts
-        .iter()
-        .flat_map(|(failure, doubt)| {
-            doubt.member.into_iter().chain([failure.subject]).map(|id| (failure.destination, id))
-        })
-        .unzip();
-    let names = Names {
-        current: if_readable(read_current_names(connection, &subjects).await)?.unwrap_or_default(),
-        removed: read_removed_ids(connection, &destinations, &subjects).await?,
-    };
-
-    let holders = doubts.into_iter().map(|(failure, doubt)| names.describe(failure, doubt)).collect();
-    Ok(AccessHolders { holders, is_truncated })
+    let is_truncated = holders.len() > MAX_HOLDERS || changes[0].is_sample_full;
+    Ok(AccessHolders { changes, holders: holders.into_iter().take(MAX_HOLDERS).collect(), is_truncated })
 }
 
-fn if_readable<T>(result: Result<T, sqlx::Error>) -> Result<Option<T>, sqlx::Error> {
+pub(crate) fn if_readable<T>(result: Result<T, sqlx::Error>) -> Result<Option<T>, sqlx::Error> {
     match result {
         Err(error) if has_code(&error, UNREADABLE_CODES) => Ok(None),
         result => result.map(Some),
     }
 }
 
-struct Names {
-    /// The names in Postrider's own tables.
-    current: HashMap<Uuid, String>,
-    /// The host's ids of removed accounts and groups.
-    removed: HashMap<Uuid, String>,
+/// The indexes of the changes that Postrider's own tables can judge. The destination may have a subject that was never
+/// sent, but only a failed search for it is worth a warning.
+fn choose_comparable(changes: &[OverdueChange]) -> BTreeSet<usize> {
+    let is_comparable = |OverdueChange { is_in_own_tables, has_fault, link, .. }: &OverdueChange| {
+        *is_in_own_tables && !link.may_hide_rows && (link.may_exist || *has_fault)
+    };
+    let mut indexes = Vec::from_iter((0..changes.len()).filter(|index| is_comparable(&changes[*index])));
+    indexes.sort_by_key(|index| changes[*index].link.member_count);
+
+    let mut members = 0;
+    let is_within_limit = |index: &usize| {
+        members += changes[*index].link.member_count;
+        members <= MAX_COMPARED_MEMBERS
+    };
+    indexes.into_iter().take_while(is_within_limit).collect()
 }
 
-impl Names {
-    fn describe(
-        &self,
-        failure: &Failure,
-        Doubt { delivery, link_id, remote_id, is_member, member }: Doubt,
-    ) -> AccessHolder {
-        let subject = self.find(Some(failure.subject), link_id).unwrap_or(Name::Own(failure.subject.to_string()));
-
-        let (user, group) = match (failure.is_group, is_member) {
-            (false, _) => (Some(subject), None),
-            (true, false) => (None, Some(subject)),
-            (true, true) => (self.find(member, remote_id), Some(subject)),
-        };
-        AccessHolder { delivery, error: failure.error.clone(), destination: failure.destination, user, group }
-    }
-
-    fn find(&self, id: Option<Uuid>, remote_id: Option<String>) -> Option<Name> {
-        let own = id.and_then(|id| self.current.get(&id).or(self.removed.get(&id)));
-        own.cloned().map(Name::Own).or(remote_id.map(Name::Remote))
-    }
-}
-
-async fn read_failures(connection: &mut PgConnection, owner: Option<&str>) -> Result<Vec<Failure>, sqlx::Error> {
-    sqlx::query_as(
-        "select d.id, d.owner::uuid as destination, d.subject::uuid, coalesce(d.last_error, '') as error,
-                (d.payload #>> '{subject,kind}' = 'group') is true as is_group,
-                d.ordering_key is null as is_detached,
-                (d.metadata @> $3) is not true
-                and not exists (select from postrider.channels c where c.name = 'scim' and 'host' = any (c.served_from))
-                    as is_in_own_tables
-           from (select d.id, d.owner, d.subject, d.last_error, d.payload, d.ordering_key, d.metadata
-                   from postrider.deliveries d
-                  where d.channel = 'scim' and d.status = 'failed' and ($1::text is null or d.owner = $1)
-                  order by d.ordering_key is null desc, d.status_since desc
-                  limit $2) d
-          -- A test message is about no account.
-          where d.owner ~ $4 and d.subject ~ $4",
-    )
-    .bind(owner)
-    .bind(MAX_FAILURES)
-    .bind(host_directory_mark())
-    .bind("^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$")
-    .persistent(false)
-    .fetch_all(connection)
-    .await
-}
-
-/// The access that attempts have noted in links. The deletion of a resource without a link leaves no note.
-async fn read_noted_doubts(connection: &mut PgConnection, failures: &[Failure]) -> Result<Vec<Doubt>, sqlx::Error> {
-    sqlx::query_as(
-        "select f.id as delivery, l.remote_id as link_id, kept.remote_id, l.is_of_members is true as is_member,
-                (select u.subject from postrider_identity.scim_links u
-                  where l.is_of_members and u.destination_id = f.destination and u.remote_id = kept.remote_id
-                    and u.kind = 'user'
-                  limit 1) as member
-           from unnest($1::uuid[], $2::uuid[], $3::uuid[], $4::boolean[]) as f (id, destination, subject, is_detached)
-           left join lateral (
-                select l.remote_id, l.keeps_access,
-                       l.kind = 'group' and (l.revocation -> 'is_deletion' = 'true') is not true as is_of_members
-                  from postrider_identity.scim_links l
-                 where l.destination_id = f.destination and l.subject = f.subject
-                 limit 1) l on true -- Planner hint: the limit allows only a look-up for each failure.
-          cross join unnest(coalesce(l.keeps_access, case when f.is_detached then array[null::text] end))
-                     as kept (remote_id)
-          limit $5 + 1",
-    )
-    .bind(Vec::from_iter(failures.iter().map(|failure| failure.id)))
-    .bind(Vec::from_iter(failures.iter().map(|failure| failure.destination)))
-    .bind(Vec::from_iter(failures.iter().map(|failure| failure.subject)))
-    .bind(Vec::from_iter(failures.iter().map(|failure| failure.is_detached)))
-    .bind(MAX_HOLDERS as i64)
-    .persistent(false)
-    .fetch_all(connection)
-    .await
-}
-
-/// The access that Postrider's own tables no longer give, for the failures that block their keys.
+/// Samples the failures, and both ends of the line, because a leaver may come before or after a bulk change.
 ///
-/// In the statement, `$1` to `$3` are the failures' ids, destinations and subjects. `content ->> $4 = $5` means that
-/// the user was last sent as inactive. `$6` limits the members that are compared, and `$7` the holders.
-async fn read_unsent_revocations(
+/// In the statement, `$1` is the owner and `$2` limits each status. `$3` has the errors about access, and `$4` those
+/// with which an attempt may end before it has read the subject. `$5` is the mark of a host's directory.
+async fn read_overdue_changes(
     connection: &mut PgConnection,
-    failures: &[Failure],
-) -> Result<Vec<Doubt>, sqlx::Error> {
-    let blocking = Vec::from_iter(failures.iter().filter(|failure| !failure.is_detached && failure.is_in_own_tables));
+    owner: Option<&str>,
+) -> Result<Vec<OverdueChange>, sqlx::Error> {
+    let own_faults = KindRow::all().filter(|row| row.at_fault == AtFault::Service).map(|row| row.kind.name());
+    sqlx::query_as(concat!(
+        "with unfinished as not materialized (
+             select d.id, d.owner, d.subject, d.status, d.status_since, d.created_at, d.last_error, d.payload, d.metadata,
+                    d.history, (d.last_error = any ($3)) is true as is_about_access,
+                    d.status = 'failed' or d.attempt > (d.claim_token is not null)::integer as has_fault
+               from postrider.deliveries d
+              where d.channel = 'scim' and ($1::text is null or d.owner = $1)),
+         sampled as (
+             select d.*,
+                    -- Two minutes are longer than a revocation waits for a destination's reads.
+                    d.has_fault or d.created_at < statement_timestamp() - interval '2 min'
+                    or d.owner in (select h.owner from postrider.delivery_holds h where h.channel = 'scim')
+                    or exists (select from postrider.channels c where c.name = 'scim' and c.held_since is not null)
+                        as is_overdue
+               from ((select * from unfinished where status = 'failed' order by is_about_access desc, status_since desc limit $2)
+                      union all
+                     (select * from unfinished where status = 'pending' order by status_since limit $2 / 2)
+                      union all
+                     (select * from unfinished where status = 'pending' order by status_since desc limit $2 / 2)) d)
+         select d.id as delivery, d.owner::uuid as destination, d.subject::uuid, d.created_at, d.last_error as error,
+                d.status = 'failed' as has_failed, d.is_about_access, d.has_fault, d.is_unread, d.external_id,
+                (d.payload #>> '{subject,kind}' = 'group') is true as is_group,
+                (d.metadata @> $5) is not true
+                and not exists (select from postrider.channels c where c.name = 'scim' and 'host' = any (c.served_from))
+                    as is_in_own_tables,
+                exists (select from sampled s group by s.status having count(distinct s.id) >= $2 and bool_or(s.is_overdue))
+                    as is_sample_full
+           from (select distinct on (d.owner, d.subject) d.*,
+                        max(d.payload ->> 'external_id') over same_subject as external_id,
+                        bool_or(not exists (select from unnest(d.history) as h (entry)
+                                             where ", attempt_field!("h.entry", error), " <> all ($4)))
+                            over same_subject as is_unread
+                   from sampled d
+                  where exists (select from sampled s where s.is_overdue)
+                 window same_subject as (partition by d.owner, d.subject)
+                  -- A change that is on its way will replace a failure, unless that is known to leave access.
+                  order by d.owner, d.subject, d.status = 'failed' and d.is_about_access desc, d.status = 'pending' desc,
+                           d.is_overdue desc, d.id) d
+          -- A test message is about no account. One regular expression for a UUID would double the statement's time.
+          where d.is_overdue and d.owner like $6 and d.subject like $6 and d.owner || d.subject !~ '[^0-9a-f-]'"
+    ))
+    .bind(owner)
+    .bind(MAX_SAMPLED)
+    .bind([ACCESS_REMAINS.name(), UNCONFIRMED_DELETION.name()])
+    .bind(Vec::from_iter(own_faults.chain([EARLIER_EVENT.name(), ""])))
+    .bind(host_directory_mark())
+    .bind("________-____-____-____-____________")
+    .persistent(false)
+    .fetch_all(connection)
+    .await
+}
+
+/// One row for each of `changes`, in their order.
+async fn read_noted_access(
+    connection: &mut PgConnection,
+    changes: &[OverdueChange],
+) -> Result<Vec<NotedAccess>, sqlx::Error> {
     sqlx::query_as(
-        "with linked as materialized (
-             select f.id, l.destination_id, l.subject, l.kind, l.remote_id, l.members,
-                    case l.kind
-                         when 'group' then not exists (select from postrider_identity.groups g where g.id = l.subject)
-                         else not exists (select from postrider_identity.accounts a
-                                           where a.id = l.subject and (a.state = 'active' or l.content ->> $4 = $5))
-                    end as is_revoked,
-                    sum(cardinality(l.members)) over (order by cardinality(l.members), f.id) as members_so_far
-               from unnest($1::uuid[], $2::uuid[], $3::uuid[]) as f (id, destination, subject)
-               join postrider_identity.scim_links l on l.destination_id = f.destination and l.subject = f.subject
-              -- A row that a policy hides would look deleted.
-              where not (row_security_active('postrider_identity.accounts')
-                         or row_security_active('postrider_identity.groups')
-                         or row_security_active('postrider_identity.group_members')))
-         select l.id as delivery, l.remote_id as link_id, l.remote_id, false as is_member, null::uuid as member
-           from linked l
-          where l.is_revoked
-          union all
-         select l.id, l.remote_id, u.remote_id, true, u.subject
-           from linked l
-          cross join unnest(l.members) as sent (remote_id)
-           join postrider_identity.scim_links u
-             on u.destination_id = l.destination_id and u.remote_id = sent.remote_id and u.kind = 'user'
-          where not l.is_revoked and l.members_so_far <= $6
-            and not exists (select from postrider_identity.group_members m
-                             where m.group_id = l.subject and m.account_id = u.subject)
-          limit $7 + 1",
+        "select l.remote_id, l.subject is not null or c.subject is not null as may_exist,
+                (c.keeps_access or l.keeps_access <> '{}' and not target.is_members) is true as is_revoked,
+                case when target.is_members then l.keeps_access[:$3] else '{}' end as leavers,
+                coalesce(cardinality(l.members), 0) as member_count,
+                (select row_security_active('postrider_identity.accounts')
+                        or row_security_active('postrider_identity.groups')
+                        or row_security_active('postrider_identity.group_members')) as may_hide_rows
+           from unnest($1::uuid[], $2::uuid[]) with ordinality as s (destination, subject, place)
+           left join postrider_identity.scim_links l on l.destination_id = s.destination and l.subject = s.subject
+           left join postrider_identity.scim_creations c on c.destination_id = s.destination and c.subject = s.subject
+          cross join lateral (select l.kind = 'group' and (l.revocation -> 'is_deletion' = 'true') is not true)
+                     as target (is_members)
+          order by s.place",
     )
-    .bind(Vec::from_iter(blocking.iter().map(|failure| failure.id)))
-    .bind(Vec::from_iter(blocking.iter().map(|failure| failure.destination)))
-    .bind(Vec::from_iter(blocking.iter().map(|failure| failure.subject)))
+    .bind(Vec::from_iter(changes.iter().map(|change| change.destination)))
+    .bind(Vec::from_iter(changes.iter().map(|change| change.subject)))
+    .bind(MAX_HOLDERS as i32 + 1)
+    .persistent(false)
+    .fetch_all(connection)
+    .await
+}
+
+/// The access that Postrider's own tables no longer give. In the statement, `content ->> $4 = $5` means that the user
+/// is known to be inactive at the destination.
+async fn compare_with_own_tables(
+    connection: &mut PgConnection,
+    changes: &[OverdueChange],
+    indexes: &BTreeSet<usize>,
+) -> Result<Vec<AccessHolder>, sqlx::Error> {
+    sqlx::query_as(
+        "with judged as materialized (
+             select s.*, l.members || l.doubted_members as members,
+                    not exists (select from postrider_identity.groups g where g.id = s.subject)
+                    and not exists (select from postrider_identity.accounts a
+                                     where a.id = s.subject and (a.state = 'active' or l.content ->> $4 = $5)) as is_revoked
+               from unnest($1::integer[], $2::uuid[], $3::uuid[]) as s (change, destination, subject)
+               left join postrider_identity.scim_links l on l.destination_id = s.destination and l.subject = s.subject)
+         select s.change, null as member from judged s where s.is_revoked
+          union
+         select s.change, u.remote_id
+           from judged s
+          cross join unnest(s.members) as sent (remote_id)
+           join postrider_identity.scim_links u
+             on u.destination_id = s.destination and u.remote_id = sent.remote_id and u.kind = 'user'
+          where not s.is_revoked
+            and not exists (select from postrider_identity.group_members m
+                             where m.group_id = s.subject and m.account_id = u.subject)
+          order by 1, 2
+          limit $6 + 1",
+    )
+    .bind(Vec::from_iter(indexes.iter().map(|index| *index as i32)))
+    .bind(Vec::from_iter(indexes.iter().map(|index| changes[*index].destination)))
+    .bind(Vec::from_iter(indexes.iter().map(|index| changes[*index].subject)))
     .bind(ACTIVE_ATTRIBUTE)
     .bind(digest_of(&Value::Bool(false)))
-    .bind(MAX_COMPARED_MEMBERS)
     .bind(MAX_HOLDERS as i64)
     .persistent(false)
     .fetch_all(connection)
     .await
-}
-
-async fn read_current_names(connection: &mut PgConnection, ids: &[Uuid]) -> Result<HashMap<Uuid, String>, sqlx::Error> {
-    let names: Vec<(Uuid, String)> = sqlx::query_as(
-        "select a.id, a.handle from postrider_identity.accounts a where a.id = any ($1)
-          union all
-         select g.id, g.name from postrider_identity.groups g where g.id = any ($1)",
-    )
-    .bind(ids)
-    .persistent(false)
-    .fetch_all(connection)
-    .await?;
-    Ok(names.into_iter().collect())
-}
-
-/// The host's ids in the last unfinished deliveries about `subjects`. A removal may wait behind the failure.
-async fn read_removed_ids(
-    connection: &mut PgConnection,
-    destinations: &[Uuid],
-    subjects: &[Uuid],
-) -> Result<HashMap<Uuid, String>, sqlx::Error> {
-    let ids: Vec<(Uuid, String)> = sqlx::query_as(
-        "select s.subject, last.external_id
-           from (select distinct * from unnest($1::uuid[], $2::uuid[])) as s (destination, subject)
-          cross join lateral (
-                select d.payload ->> 'external_id' as external_id
-                  from postrider.deliveries d
-                 where d.channel = 'scim' and d.owner = s.destination::text and d.subject = s.subject::text
-                   and d.status in ('pending', 'failed')
-                 order by d.ordinal desc
-                 limit 2) last -- a failure that has left its key sorts first
-          where last.external_id is not null",
-    )
-    .bind(destinations)
-    .bind(subjects)
-    .persistent(false)
-    .fetch_all(connection)
-    .await?;
-    Ok(ids.into_iter().collect())
 }

@@ -380,6 +380,10 @@ fn diagnose_error(channel: &str, fault: &AttemptError, has_failed: bool) -> Diag
         (None, Party::Customer, false) => "tell the customer to fix the endpoint; Postrider keeps trying meanwhile",
         (None, Party::Customer, true) => "tell the customer to fix the endpoint, and retry afterwards",
         (None, Party::Receiver, false) => "tell the receiver's operator; Postrider keeps trying meanwhile",
+        (None, Party::Receiver, true) if channel == names::SCIM => {
+            "correct the account or group, or tell the destination's operator. Its next change or a retry sends its \
+             current state"
+        }
         (None, Party::Receiver, true) => "tell the receiver's operator, and retry when the receiver is fixed",
         (None, ..) => "read the log of your service, and fix the cause there",
     };

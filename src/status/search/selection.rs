@@ -25,6 +25,14 @@ const ORDERED: Rule = Rule {
     condition: "d.ordering_key is not null",
     check: None,
 };
+/// A revocation that is not overdue yet is lost in the same way, so the rule covers all changes.
+const ACCESS: Rule = Rule {
+    name: "access",
+    title: "SCIM changes",
+    why: "If one of them takes access away, that access stays, and the summary no longer names who has it.",
+    condition: "d.channel = 'scim'",
+    check: None,
+};
 /// That release did not note whether the caller had marked such a mail as bulk.
 const LEGACY_LARGE_MAIL: Rule = Rule {
     name: "large_mail",
@@ -115,7 +123,7 @@ impl PlanRequest<'_> {
         match action {
             BulkAction::Retry => BulkPlanner::for_retry(statuses, include, time_budget),
             BulkAction::Cancel => {
-                let warning_rules = vec![SEALED, ORDERED];
+                let warning_rules = vec![SEALED, ORDERED, ACCESS];
                 BulkPlanner { action, statuses, exclusion_rules: Vec::new(), warning_rules, time_budget }
             }
         }

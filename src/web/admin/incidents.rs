@@ -47,13 +47,15 @@ pub(super) fn incidents_view(context: &RequestContext, status: &StatusReport, ha
         }));
     }
 
-    let is_wrong = !(critical.is_empty() && warnings.is_empty() && replicas.is_empty() && status.access.is_empty());
+    let access = &status.access.warnings;
+    let is_wrong = !(critical.is_empty() && warnings.is_empty() && replicas.is_empty() && access.is_empty());
     let longest_collapsed_list = further.len().max(further_ordinary.len()).max(status.old.len());
     json!({
         "is_wrong": is_wrong,
         "is_all_well": !has_replicas || status.headline.severity == Severity::Notice,
         "critical": to_view(critical),
-        "access": status.access.iter().map(|warning| access_view(context, warning)).collect::<Value>(),
+        "access": access.iter().map(|warning| access_view(context, warning)).collect::<Value>(),
+        "partial_access": status.access.partial_note(),
         "replicas": ailing,
         "recovered_replicas": recovered,
         "further_replicas": replicas.len().saturating_sub(MAX_LISTED_REPLICAS),
@@ -72,12 +74,13 @@ pub(super) fn incidents_view(context: &RequestContext, status: &StatusReport, ha
 fn access_view(context: &RequestContext, warning: &AccessWarning) -> Value {
     let holder_view = |holder: &RemainingAccess| {
         let who = context.mask(&holder.who);
-        json!({ "who": who, "delivery": holder.delivery, "error": holder.error })
+        json!({ "who": who, "delivery": holder.delivery, "state": holder.delivery_state() })
     };
 
     json!({
         "destination": context.mask(&warning.destination),
         "owner": warning.owner,
+        "is_certain": warning.is_certain,
         "holders": warning.listed().iter().map(holder_view).collect::<Value>(),
         "unlisted": warning.unlisted(),
         "step": warning.next_step,

@@ -11,9 +11,8 @@ use super::context::ApiContext;
 use super::holds::{HeldChannel, held_channels};
 use super::openapi::RouteBuilder;
 use super::problem::ApiError;
-use crate::channels::name_receivers;
-use crate::queue::{self, ChannelOverview, Problem, QueueSnapshot, ReplicaReport};
-use crate::status::{Headline, read_access_warnings};
+use crate::queue::{self, ChannelOverview, Problem, ReplicaReport};
+use crate::status::{Headline, RemainingAccess, StatusReport, read_status};
 
 pub(super) fn routes() -> Vec<UtoipaMethodRouter> {
     let route = RouteBuilder::new(
@@ -40,6 +39,10 @@ struct Summary {
     held_channels: Vec<HeldChannel>,
     /// Those that hold up most come first.
     problems: Vec<Problem>,
+    /// Up to 1,000 users and groups who may still have access at a SCIM destination, because a change is overdue.
+    may_have_access: Vec<RemainingAccess>,
+    /// Whether `may_have_access` may be incomplete. It can be true although that list is empty.
+    may_have_access_capped: bool,
     /// The running replicas, and the latest 20 that fell silent within a day. Those with problems come first.
     replicas: Vec<ReplicaReport>,
 }
@@ -77,10 +80,16 @@ async fn summary(context: ApiContext) -> Result<Json<Summary>, ApiError> {
     let mut connection = context.connect().await?;
     let channels = queue::channels_with_rows(&mut connection).await?;
     let channels = queue::overview(&mut connection, &channels).await?.into_iter().map(Into::into).collect();
-    let snapshot = QueueSnapshot::take(&mut connection, None, None).await?;
-    let headline = Headline::from_snapshot(&snapshot, &read_access_warnings(&mut connection, None).await?);
-    let mut problems = snapshot.problems();
-    name_receivers(&mut connection, &mut problems).await?;
+    let StatusReport { headline, access, problems, snapshot, .. } = read_status(&mut connection, None, None).await?;
     let held_channels = held_channels(&context, &mut connection).await?;
-    Ok(Json(Summary { headline, channels, held_channels, problems, replicas: snapshot.context.reports }))
+
+    Ok(Json(Summary {
+        headline,
+        channels,
+        held_channels,
+        problems,
+        may_have_access: access.holders().cloned().collect(),
+        may_have_access_capped: access.is_truncated,
+        replicas: snapshot.context.reports,
+    }))
 }

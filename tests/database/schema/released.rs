@@ -100,3 +100,15 @@ async fn a_statement_that_began_before_the_upgrade_goes_on_calling_its_functions
     // The session learns of the new functions when it locks a table.
     sqlx::raw_sql("select from postrider.channels; fetch all from running").execute(host).await.unwrap();
 }
+
+#[tokio::test]
+async fn a_role_that_was_granted_each_table_by_name_gets_the_new_table_of_scim() {
+    let mut site = SchemaFixture::restored(LAST).await;
+    site.run(":owner", "grant select, insert on postrider_identity.scim_links to :app").await;
+    site.migrate(":owner", Way::Migrate).await.unwrap();
+
+    let granted = "select a.privilege_type from pg_class c, aclexplode(c.relacl) a
+                    where c.relname = 'scim_creations' and a.grantee <> c.relowner order by 1";
+    assert_eq!(site.texts(granted).await, ["INSERT", "SELECT"]);
+    site.close().await;
+}

@@ -20,8 +20,8 @@ pub(super) async fn run_checks(connection: &mut PgConnection) -> Result<Vec<Chec
     let only_channel = None;
     let only_owner = None;
     let status = read_status(&mut *connection, only_channel, only_owner).await?;
-    for problem in status.problems() {
-        let Some(step) = next_step(&problem) else { continue };
+    for problem in &status.problems {
+        let Some(step) = next_step(problem) else { continue };
         let channel = &problem.channel;
         let cause = &problem.cause;
         let count = problem.count();
@@ -57,7 +57,7 @@ fn check_headline(status: StatusReport) -> Option<CheckResult> {
     let needs_attention = match status.headline.severity {
         Severity::Critical => true,
         // The headline also warns of a channel that is off on purpose.
-        Severity::Warning => !status.incidents.is_empty() || !status.access.is_empty(),
+        Severity::Warning => !status.incidents.is_empty() || !status.access.warnings.is_empty(),
         _ => false,
     };
     let fix = "`postrider deliveries summary` has the cause, and the command that helps";

@@ -122,7 +122,7 @@ impl Problem {
         Counted { more: count.more || self.is_truncated, ..count }
     }
 
-    pub(super) fn new(
+    pub(crate) fn new(
         channel: &str,
         owner: Option<String>,
         situation: &DeliverySituation,

@@ -1,6 +1,6 @@
 //! Reads what Postrider reports to an operator: who may still have access, and which deliveries are in trouble.
 
-use postrider::internal::diagnosis::read_access_warnings;
+use postrider::internal::diagnosis::AccessReport;
 use uuid::Uuid;
 
 use super::host::{Host, Subject, subject_named};
@@ -83,7 +83,8 @@ async fn read_mentions(stage: &Stage, store: &Store) -> Vec<Mention> {
     };
 
     let connection = &mut *stage.operator_pool.acquire().await.unwrap();
-    let holders = read_access_warnings(connection, None).await.unwrap().into_iter().flat_map(|warning| warning.holders);
+    let warnings = AccessReport::read(connection, None).await.unwrap().warnings;
+    let holders = warnings.into_iter().flat_map(|warning| warning.holders);
     holders.map(|holder| Mention { who: subject_of(holder.user), group: subject_of(holder.group) }).collect()
 }
 

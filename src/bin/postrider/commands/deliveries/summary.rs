@@ -3,10 +3,9 @@
 use std::fmt::Write;
 
 use chrono::SecondsFormat;
-use postrider::channels::{Scim, name_receivers};
 use postrider::internal::diagnosis::{
     AccessWarning, Incident, IncidentReason, RemainingAccess, Remedy, SentAnnouncement, Severity, StatusReport,
-    announcements_in_progress, cause_filter, read_access_warnings, read_status, remedy_of,
+    announcements_in_progress, cause_filter, read_status, remedy_of,
 };
 use postrider::queue::{self, Problem, ProblemState, ReplicaTrouble, messages::ago};
 use serde::Serialize;
@@ -37,8 +36,6 @@ struct ProblemJson<'a> {
 struct AccessJson<'a> {
     #[serde(flatten)]
     holder: &'a RemainingAccess,
-    destination: &'a str,
-    next_step: &'a str,
     /// There may be more holders than the output has.
     capped: bool,
 }
@@ -50,17 +47,18 @@ pub(super) async fn summary(connection: &mut PgConnection, json: bool) -> Result
     // The problems list each held channel, but not the command that releases all mail.
     hold::print_hold_notices(connection, |notice| notice.channel.is_none()).await?;
 
-    if json {
-        return render_json(connection).await;
-    }
-
     let only_channel = None;
     let only_owner = None;
     let status =
         read_status(connection, only_channel, only_owner).await.map_err(query_failure("looking for problems"))?;
+    if json {
+        return render_json(&status);
+    }
+
+    let access = &status.access.warnings;
     let announcements =
         announcements_in_progress(connection).await.map_err(query_failure("reading the announcements"))?;
-    if status.incidents.is_empty() && status.old.is_empty() && status.replicas.is_empty() && status.access.is_empty() {
+    if status.incidents.is_empty() && status.old.is_empty() && status.replicas.is_empty() && access.is_empty() {
         print_stderr(&status.headline.text);
         let is_healthy = faults.is_empty() && status.headline.severity == Severity::Notice;
         print_stderr(format!(
@@ -84,7 +82,8 @@ pub(super) async fn summary(connection: &mut PgConnection, json: bool) -> Result
     }
     // Only an outage is more urgent than access that remains.
     let position = 1 + status.incidents.partition_point(|incident| incident.severity <= Severity::Critical);
-    blocks.splice(position..position, status.access.iter().map(render_access_warning));
+    blocks.splice(position..position, access.iter().map(render_access_warning));
+    blocks.extend(status.access.partial_note().map(|note| format!("scim:\n{}", wrap_indented("", note))));
 
     let reasons = status.incidents.iter().flat_map(|incident| &incident.reasons);
     let mut reasons = reasons.filter(|reason| reason.diagnosis.severity != Severity::Notice);
@@ -96,9 +95,15 @@ pub(super) async fn summary(connection: &mut PgConnection, json: bool) -> Result
 }
 
 fn render_access_warning(warning: &AccessWarning) -> String {
-    let mut text = format!("scim: these may still have access at {}\n", escape_controls(&warning.destination));
-    for RemainingAccess { who, delivery, error, .. } in warning.listed() {
-        text += &wrap_indented("- ", &escape_controls(&format!("{who}: {delivery} failed with {error}")));
+    let destination = escape_controls(&warning.destination);
+    let mut text = if warning.is_certain {
+        format!("scim: these may still have access at {destination}\n")
+    } else {
+        format!("scim: changes of these have not arrived at {destination}, and may be ones that take access away\n")
+    };
+
+    for holder @ RemainingAccess { who, delivery, .. } in warning.listed() {
+        text += &wrap_indented("- ", &escape_controls(&format!("{who}: {delivery} {}", holder.delivery_state())));
     }
     text.extend(warning.unlisted().map(|more| format!("  {more}; --json lists up to 1,000\n")));
 
@@ -114,43 +119,24 @@ fn render_announcement(SentAnnouncement { id, subject, created_by, .. }: &SentAn
     format!("an announcement is going out:\n{about}  if it is wrong, withdraw it:\n  {command}\n")
 }
 
-async fn render_json(connection: &mut PgConnection) -> Result<String, Failure> {
-    let mut problems = queue::problems(connection).await.map_err(query_failure("looking for problems"))?;
-    if let Err(error) = name_receivers(connection, &mut problems).await {
+fn render_json(status: &StatusReport) -> Result<String, Failure> {
+    if let Some(error) = &status.naming_error {
         print_stderr(format!("receivers are shown by their ids, because their names could not be read: {error}"));
     }
     // Scripts rely on a channel in each element of the array, and a replica has none.
-    let unhealthy = queue::replicas_in_trouble(connection).await.map_err(query_failure("reading the replicas"))?;
-    unhealthy.iter().for_each(|replica| print_stderr(render_replica(None, replica).trim_end()));
+    status.replicas.iter().for_each(|(_, replica)| print_stderr(render_replica(None, replica).trim_end()));
+    if let Some(note) = status.access.partial_note() {
+        print_stderr(note);
+    }
 
-    let access = read_access_warnings(connection, None).await.map_err(query_failure("looking for remaining access"))?;
-    let problems = problems.iter().map(|problem| ProblemJson {
+    let capped = status.access.is_truncated;
+    let problems = status.access.assign_to(status.problems.clone());
+    let problems = problems.iter().map(|(problem, holders)| ProblemJson {
         problem,
-        command: suggest_command_for_json(problem, &problems),
-        may_have_access: access_of_problem(problem, &access),
+        command: suggest_command_for_json(problem, &status.problems),
+        may_have_access: holders.iter().map(|holder| AccessJson { holder, capped }).collect(),
     });
     to_json(&problems.collect::<Vec<_>>())
-}
-
-/// The access that remains because of the failures that `problem` counts.
-fn access_of_problem<'a>(problem: &Problem, warnings: &'a [AccessWarning]) -> Vec<AccessJson<'a>> {
-    if problem.state != ProblemState::Failed || problem.channel != Scim::channel_name().as_str() {
-        return Vec::new();
-    }
-
-    let mut access = Vec::new();
-    for warning in warnings.iter().filter(|warning| problem.owner.as_ref().is_none_or(|owner| *owner == warning.owner))
-    {
-        let holders =
-            warning.holders.iter().filter(|holder| problem.error.as_ref().is_none_or(|error| *error == holder.error));
-        access.extend(holders.map(|holder| AccessJson {
-            holder,
-            destination: &warning.destination,
-            next_step: warning.next_step,
-            capped: warning.is_truncated,
-        }));
-    }
-    access
 }
 
 /// Scripts expect a command for every problem, also if none helps.
