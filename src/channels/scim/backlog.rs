@@ -151,7 +151,10 @@ async fn list_pending_subjects(
         "select d.subject from postrider.deliveries d
           where d.channel = 'scim' and d.owner = $1 and d.status = 'pending' and d.subject is not null
             and ($2::text[] is null or d.subject = any ($2))
-            and ($3 or d.claimable and (d.last_error is null or d.last_error in ('429', 'database', 'replica_overloaded')))
+            -- In the key that earlier releases gave a whole destination, it may wait behind this very attempt.
+            and case when $3 then d.claimable or d.ordering_key <> d.owner
+                     else d.claimable
+                          and (d.last_error is null or d.last_error in ('429', 'database', 'replica_overloaded')) end
           limit $4",
     )
     .bind(destination.to_string())
