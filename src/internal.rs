@@ -2,7 +2,9 @@
 
 pub use crate::channels::mail::announcement::reference_announcement;
 pub use crate::channels::receivers::owners_to_hold;
+pub use crate::channels::scim::other_directory::has_host_directory;
 pub use crate::model::cause::parse_cause_filter;
+pub use crate::model::names::DEMO_NAME_PREFIX;
 pub use crate::model::policy::with_exceedable_slots;
 pub use crate::queue::inspect::problems::TEST_SUBJECT;
 pub use crate::queue::operate::make_due::make_due_by_cause;

@@ -204,7 +204,7 @@ fn limit_member_restores(report: &mut AttemptReport, lease: &Lease) {
         tracing::warn!(
             destination = %report.destination,
             group = %report.subject.id(),
-            "a group is sent without a member whom the destination has lost; `scim sync --read` restores her"
+            "a group is sent without a member whom the destination has lost; a repair of the destination restores her"
         );
         report.left_out.clear();
     }

@@ -81,5 +81,3 @@ async fn check_row_security(connection: &mut sqlx::PgConnection) -> Result<(), s
     use crate::queue::row_security::{RowAccess, check_hidden_rows};
     check_hidden_rows(connection, REQUIRED_TABLES, RowAccess::Read).await?.map_or(Ok(()), |hidden| Err(hidden.into()))
 }
-#[doc(hidden)]
-pub use {self::other_directory::has_host_directory, crate::model::names::DEMO_NAME_PREFIX};

@@ -1,9 +1,7 @@
 //! Tells the data of demos from that of other programs. Works with the schema of any release, and without one.
 
+pub(crate) use postrider::internal::DEMO_NAME_PREFIX;
 use sqlx::{AssertSqlSafe, PgConnection};
-
-/// The start of the names of all demos' clients, accounts, customers and operators, in every release.
-pub(crate) const DEMO_NAME_PREFIX: &str = "postrider-demo-";
 
 /// The condition that the delivery `d` is an e-mail of an earlier demo. Up to 0.8.0, each demo deleted the accounts
 /// that the one before wrote to, so only its kind and time identify their mail.

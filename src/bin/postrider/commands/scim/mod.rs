@@ -5,8 +5,8 @@ mod differences;
 mod sync;
 
 use clap::{Args, Subcommand, ValueEnum};
-use postrider::channels::scim::has_host_directory;
 use postrider::channels::scim::{ChangeMethod, DestinationDetails, DestinationSettings, Destinations};
+use postrider::internal::has_host_directory;
 use postrider::keys::secrets::SecretRef;
 use sqlx::PgConnection;
 
