@@ -7,18 +7,17 @@ use std::time::Duration;
 use postrider_actors::internal::attempt_deadline;
 use postrider_actors::{Attempted, Lease, Outcome, Reason, RunningAttempt};
 
-use super::attempt_report::AttemptReport;
 use super::attempt_start::destination_id;
 use super::authorization::OAuthClients;
 use super::destinations::{ScimDestination, read_with_method};
-use super::dirty::HandledMarkCounts;
 use super::failed_revocations::replace_failures;
 use super::order::StoredPayload;
 use super::peer::{RequestPurpose, ScimPeer};
-use super::provision::{AttemptSettings, Provisioner, read_error_outcome};
+use super::provision::{AttemptSettings, Provisioner, StartingPoint, read_error_outcome};
 use super::quirks::QuirkCache;
 use super::send_decision::{SendDecision, decide_send};
 use super::subject::Subject;
+use super::subject_state::DesiredAndLink;
 use crate::channels::origin::defer_to_other_directory;
 use crate::channels::start_queue::{StartQueue, defer_for_overload};
 use crate::identity::directory::ProvisioningDirectory;
@@ -82,27 +81,28 @@ impl ScimSender {
             Ok(peer) => peer,
             Err(outcome) => return outcome.into(),
         };
-        let (_, link) = &start.state;
-        let marks = HandledMarkCounts::new(subject, link.as_ref());
-        let mut provisioner = Provisioner::new(directory, reads, peer, lease, settings, *start, external_id);
+        let StartingPoint { destination, method, state } = *start;
+        let mut provisioner =
+            Provisioner::new(directory, reads, peer, lease, settings, (destination, method), external_id);
 
-        // End the attempt before the engine does. The observations so far are then written, so that a slow destination
+        // End the attempt before the engine does. The links are then stored, so that a slow destination
         // is brought up to date over several attempts.
         let timeout = self.client.total_timeout() * 8 / 10;
-        let outcome = reconcile_with_timeout(timeout, &mut provisioner, subject, lease, running).await;
+        let outcome = reconcile_with_timeout(timeout, &mut provisioner, subject, state, running).await;
         warn_if_unauthorized(outcome, &provisioner);
         let outcome = adjust_outcome(outcome, lease, &provisioner);
 
-        let mut report = AttemptReport::new(provisioner, subject, outcome, marks);
-        limit_member_restores(&mut report, lease);
-        let group_refresh = match report.store(reads, lease, directory).await {
+        let has_sent_request = provisioner.peer.has_sent_request.load(Ordering::Relaxed);
+        let group_refresh = match provisioner.store_links(subject).await.map_err(read_error_outcome) {
             Ok(group_refresh) => group_refresh,
-            Err(error) => return read_error_outcome(error).into(),
+            // A deferral counts no attempt, and only a retry looks for the groups that this attempt has affected.
+            Err(_) if has_sent_request => return Outcome::retry(Reason::Database).into(),
+            Err(deferral) => return deferral.into(),
         };
 
         let effect = Effect::chain(group_refresh, replace_failures(outcome, earlier_failures));
         // Only a first attempt can know that nothing was sent, because an earlier one may have sent the change.
-        let is_unsent = outcome == Outcome::Succeeded && lease.attempt == 1 && !report.has_sent_request;
+        let is_unsent = outcome == Outcome::Succeeded && lease.attempt == 1 && !has_sent_request;
         if is_unsent { Effect::not_sent(&UP_TO_DATE, effect) } else { Attempted { outcome, effect } }
     }
 
@@ -197,19 +197,6 @@ fn adjust_outcome(outcome: Outcome, lease: &Lease, provisioner: &Provisioner<'_>
     }
 }
 
-/// Restoring a user marks the user's memberships dirty. If the group's delivery for those marks restored the user
-/// again, that could go on for ever, without any wait.
-fn limit_member_restores(report: &mut AttemptReport, lease: &Lease) {
-    if !report.left_out.is_empty() && report.marks.members > 0 && lease.attempt == 1 {
-        tracing::warn!(
-            destination = %report.destination,
-            group = %report.subject.id(),
-            "a group is sent without a member whom the destination has lost; a repair of the destination restores her"
-        );
-        report.left_out.clear();
-    }
-}
-
 fn is_about_authorization(reason: Reason) -> bool {
     reason == Reason::AuthenticationFailed || TokenError::is_from_issuer(reason)
 }
@@ -223,23 +210,23 @@ async fn reconcile_with_timeout(
     timeout: Duration,
     provisioner: &mut Provisioner<'_>,
     subject: Subject,
-    lease: &Lease,
+    state: DesiredAndLink,
     running: Option<&RunningAttempt>,
 ) -> Outcome {
-    let reads = provisioner.reads;
+    let (reads, lease) = (provisioner.reads, provisioner.lease);
     let needed_proof = Arc::clone(&provisioner.peer.needed_proof);
     let out_of_time = async {
         sleep_by_attempt_clock(timeout, running).await;
         let Some(running) = running.filter(|_| needed_proof.load(Ordering::Relaxed)) else { return };
         running.keep_slot();
-        // The rest is for writing the attempt's observations.
+        // The rest is for storing the links.
         if matches!(reads.extend(lease, running, timeout * 3).await, Ok(true)) {
             sleep_by_attempt_clock(timeout * 2, Some(running)).await;
         }
     };
     tokio::select! {
         biased;
-        result = provisioner.reconcile(subject) => result.err().unwrap_or(Outcome::Succeeded),
+        result = provisioner.reconcile(subject, state) => result.err().unwrap_or(Outcome::Succeeded),
         () = out_of_time => Outcome::retry(Reason::Timeout),
     }
 }

@@ -2,7 +2,7 @@
 //! group's members cost no memory unless the caller asks for them.
 
 use chrono::{DateTime, Utc};
-use json_event_parser::{JsonEvent, LowLevelJsonParser};
+use json_event_parser::{JsonEvent, LowLevelJsonParser, LowLevelJsonSerializer};
 use postrider_actors::{Outcome, Reason};
 
 use super::flat_attributes::FlatAttributes;
@@ -13,6 +13,7 @@ use crate::model::error_kinds::{ANSWER_TOO_LARGE, COMPRESSED_ANSWER};
 const MAX_ID_BYTES: usize = 2000;
 /// The maximum size of one name or value, also of a skipped one. The largest are pictures.
 const MAX_VALUE_BYTES: usize = 4 * 1024 * 1024;
+const ERROR_SCHEMA: &str = "urn:ietf:params:scim:api:messages:2.0:Error";
 const MAX_JSON_DEPTH: usize = 100;
 const MAX_EMAILS_PER_RESOURCE: usize = 50;
 /// The most bytes that are kept of one page. Each value is kept with its whole path, so this can exceed the body.
@@ -28,6 +29,8 @@ pub(super) enum BodySelection<'a> {
     Resources,
     /// The members of the group that is the body.
     Members,
+    /// Those members, and all other attributes of the body that a client can set.
+    Whole,
 }
 
 /// The parts of a body that matter.
@@ -42,6 +45,8 @@ pub(super) struct ParsedBody {
     pub(super) resources: Vec<Resource>,
     /// The ids of the group's members, each followed by a line feed, with [`BodySelection::Members`].
     pub(super) members: String,
+    /// A JSON object, with [`BodySelection::Whole`].
+    pub(super) attributes: Vec<u8>,
     /// Whether the body has a list of resources, which may be empty.
     pub(super) has_list: bool,
     /// Whether the body says where its page starts, and how many resources it has.
@@ -57,10 +62,24 @@ pub(super) struct ParsedBody {
     pub(super) total: Option<u64>,
     /// The kind of a SCIM error (RFC 7644 3.12).
     pub(super) error: Option<String>,
+    /// Whether the body has the schema of a SCIM error.
+    pub(super) is_error: bool,
     /// The `active` of the user that is the body, if the destination shows it.
     pub(super) is_active: Option<bool>,
     /// Whether a ServiceProviderConfig declares PATCH.
     pub(super) supports_patch: Option<bool>,
+}
+
+impl ParsedBody {
+    /// The resource with this id in a list that was read with [`BodySelection::Whole`], as if it were a body.
+    pub(super) fn listed_resource(&self, id: &str, selection: BodySelection<'_>) -> Option<Self> {
+        let list: serde_json::Value = serde_json::from_slice(&self.attributes).ok()?;
+        list["Resources"].as_array()?.iter().find_map(|resource| {
+            let mut reader = BodyReader::new(selection);
+            reader.read(resource.to_string().as_bytes()).ok()?;
+            reader.finish().ok().filter(|body| body.resource.id.as_deref() == Some(id))
+        })
+    }
 }
 
 /// A resource at the destination.
@@ -173,11 +192,12 @@ enum Attribute {
     StartIndex,
     ItemsPerPage,
     NextCursor,
+    Schemas,
     Other,
 }
 
 impl Attribute {
-    const ALL: [(&str, Self); 21] = [
+    const ALL: [(&str, Self); 22] = [
         ("Resources", Self::Resources),
         ("totalResults", Self::TotalResults),
         ("id", Self::Id),
@@ -199,6 +219,7 @@ impl Attribute {
         ("startIndex", Self::StartIndex),
         ("itemsPerPage", Self::ItemsPerPage),
         ("nextCursor", Self::NextCursor),
+        ("schemas", Self::Schemas),
     ];
 
     fn from_key(key: &str) -> Self {
@@ -210,6 +231,7 @@ impl Attribute {
 pub(super) struct BodyReader<'a> {
     selection: BodySelection<'a>,
     parser: LowLevelJsonParser,
+    serializer: LowLevelJsonSerializer,
     /// The bytes that are not parsed yet: less than a value, and the newest part.
     pending: Vec<u8>,
     /// The length at which `pending` is worth another try, so that a long value is not parsed again with each part.
@@ -235,6 +257,7 @@ impl<'a> BodyReader<'a> {
         Self {
             selection,
             parser,
+            serializer: LowLevelJsonSerializer::new(),
             pending: Vec::new(),
             reparse_threshold: 0,
             path: Vec::new(),
@@ -272,7 +295,10 @@ impl<'a> BodyReader<'a> {
             match parsed.event {
                 None => break,
                 Some(Ok(_)) if self.retained_bytes > MAX_RETAINED_BYTES => return Err(BodyError::TooLarge),
-                Some(Ok(event)) => self.handle_event(event),
+                Some(Ok(event)) => {
+                    self.handle_event(&event);
+                    self.copy_event(event)?;
+                }
                 Some(Err(_)) => return Err(BodyError::Invalid),
             }
         }
@@ -282,7 +308,15 @@ impl<'a> BodyReader<'a> {
         Ok(())
     }
 
-    fn handle_event(&mut self, event: JsonEvent<'_>) {
+    fn copy_event(&mut self, event: JsonEvent<'_>) -> Result<(), BodyError> {
+        let is_skipped = matches!(self.path.first(), Some(Attribute::Members | Attribute::Groups | Attribute::Meta));
+        if is_skipped || !matches!(self.selection, BodySelection::Whole) {
+            return Ok(());
+        }
+        self.serializer.serialize_event(event, &mut self.body.attributes).map_err(|_| BodyError::Invalid)
+    }
+
+    fn handle_event(&mut self, event: &JsonEvent<'_>) {
         match event {
             JsonEvent::StartObject => {
                 match *self.path {
@@ -295,12 +329,12 @@ impl<'a> BodyReader<'a> {
             }
             JsonEvent::ObjectKey(key) => {
                 if let Some(attribute) = self.path.last_mut() {
-                    *attribute = Attribute::from_key(&key);
+                    *attribute = Attribute::from_key(key);
                 }
                 if matches!(self.selection, BodySelection::Resources)
                     && let Some(name) = self.names.last_mut()
                 {
-                    *name = key.into_owned();
+                    *name = key.to_string();
                 }
                 self.body.has_list |= self.path == [Attribute::Resources];
             }
@@ -320,9 +354,9 @@ impl<'a> BodyReader<'a> {
                     _ => {}
                 }
             }
-            JsonEvent::String(text) => self.handle_value(&text),
-            JsonEvent::Number(number) => self.handle_value(&normalize_number(&number)),
-            JsonEvent::Boolean(value) => self.handle_value(if value { "true" } else { "false" }),
+            JsonEvent::String(text) => self.handle_value(text),
+            JsonEvent::Number(number) => self.handle_value(&normalize_number(number)),
+            JsonEvent::Boolean(value) => self.handle_value(if *value { "true" } else { "false" }),
             JsonEvent::StartArray if self.path.is_empty() => (self.is_bare_list, self.body.has_list) = (true, true),
             JsonEvent::Null | JsonEvent::StartArray | JsonEvent::EndArray => {}
         }
@@ -344,7 +378,7 @@ impl<'a> BodyReader<'a> {
                 self.retained_bytes += size_of::<Resource>();
                 self.body.resources.push(resource);
             }
-            BodySelection::Resources | BodySelection::Members | BodySelection::Nothing => {}
+            BodySelection::Resources | BodySelection::Members | BodySelection::Whole | BodySelection::Nothing => {}
         }
     }
 
@@ -373,7 +407,7 @@ impl<'a> BodyReader<'a> {
             }
             [Attribute::Emails, Attribute::Primary] => self.email.1 = text.eq_ignore_ascii_case("true"),
             [Attribute::Members] | [Attribute::Members, Attribute::Value]
-                if matches!(self.selection, BodySelection::Members) =>
+                if matches!(self.selection, BodySelection::Members | BodySelection::Whole) =>
             {
                 self.body.members.extend(validate_identifier(text).map(|id| id + "\n"));
             }
@@ -384,6 +418,7 @@ impl<'a> BodyReader<'a> {
             [Attribute::DisplayName] => resource.display_name = Some(text.to_owned()),
             [Attribute::TotalResults] => self.body.total = text.trim().parse().ok(),
             [Attribute::ScimType] => self.body.error = validate_identifier(text),
+            [Attribute::Schemas] => self.body.is_error |= text.eq_ignore_ascii_case(ERROR_SCHEMA),
             [Attribute::Active] => self.body.is_active = text.to_ascii_lowercase().parse().ok(),
             [Attribute::Patch, Attribute::Supported] => {
                 self.body.supports_patch = Some(text.eq_ignore_ascii_case("true"))

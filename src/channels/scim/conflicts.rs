@@ -9,7 +9,6 @@
 
 use std::time::Duration;
 
-use chrono::Utc;
 use postrider_actors::Outcome;
 use sqlx::PgConnection;
 use uuid::Uuid;
@@ -17,21 +16,25 @@ use uuid::Uuid;
 use super::backlog::Pending;
 use super::body::SearchFilter;
 use super::content::{DesiredResource, Ownership};
-use super::links::{RemoteObservation, ResourceLink, subjects_by_remote_id};
+use super::links::subjects_by_remote_id;
+use super::member_list::{MemberListStatus, read_all_members};
+use super::open_link::OpenLink;
+use super::paging::ListError;
 use super::peer::{FoundResource, SearchError};
-use super::provision::{Provisioner, StepResult, ensure_success, read_error_outcome};
-use super::response::ScimResponse;
-use super::revocation::GIVEN_UP;
+use super::plan::GIVEN_UP;
+use super::provision::{Change, Provisioner, StepResult, read_error_outcome};
 use super::subject::Subject;
 use crate::identity::directory::ProvisioningDirectory;
+use crate::model::directory::DirectoryTables;
 use crate::model::error_kinds::WAITING_FOR_NAME;
+use crate::queue::was_ever_served_from;
 
 /// After this age, a subject that waits for a name gives up its own, in case others wait for that one in a circle. The
 /// update fails instead if the holder wants the same name and the subject has no placeholder yet.
 const RENAME_DEADLOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How far the time of a creation at the destination may lie before the delivery, because clocks differ.
-const MAX_CLOCK_SKEW: Duration = Duration::from_secs(5);
+/// The seconds by which a creation at the destination may seem to precede its POST, because clocks differ.
+const MAX_CLOCK_SKEW: i64 = 5;
 
 /// A value that a destination may allow only one resource to have.
 #[derive(Clone, Copy)]
@@ -86,13 +89,13 @@ pub(super) enum NameHolder {
 }
 
 impl Provisioner<'_> {
-    /// Finds the cause of a 409 `response` in the name or the addresses, and removes it if it can. Returns a resource
-    /// to adopt, or `None` if the request is worth repeating once. `link` is that of the resource, if it exists.
+    /// Finds the cause of a 409 in the name or the addresses, and removes it if it can. Returns a resource
+    /// to adopt, or `None` if the request is worth repeating once. `link` is the index of the resource's, if it exists.
     pub(super) async fn resolve_conflict(
         &mut self,
         content: &DesiredResource,
-        link: Option<&ResourceLink>,
-        response: &ScimResponse,
+        link: Option<usize>,
+        refusal: Outcome,
     ) -> StepResult<Option<FoundResource>> {
         let busy = match (self.find_name_holder(content).await?, link) {
             (NameHolder::Adoptable(found), None) => return Ok(Some(found)),
@@ -102,21 +105,23 @@ impl Provisioner<'_> {
             }
             // The holder may be the result of an earlier attempt whose response was lost. If the list is too slow or
             // keeps failing, a real conflict is retried until the delivery expires.
-            (NameHolder::Unknown, None) if self.is_retry && self.peer.quirks().ignores_external_ids => {
+            (NameHolder::Unknown, None)
+                if self.peer.quirks().ignores_external_ids && self.find_first_post(content).await?.is_some() =>
+            {
                 return match self.peer.find_in_list(content.subject, content.external_id()).await {
-                    Ok(None) | Err(Outcome::Failed { .. }) => Err(response.outcome()),
+                    Ok(None) | Err(Outcome::Failed { .. }) => Err(refusal),
                     found_or_retry => found_or_retry,
                 };
             }
             (NameHolder::Adoptable(_) | NameHolder::Itself | NameHolder::Other | NameHolder::Unknown, _) => {
-                return Err(response.outcome());
+                return Err(refusal);
             }
         };
         match (busy, link) {
             (None, _) => Ok(None),
             (Some((unique, holder)), Some(link)) => {
                 let can_wait = self.prepare_wait_for_holder(unique, content, link, holder).await?;
-                Err(if can_wait { self.defer(&WAITING_FOR_NAME) } else { response.outcome() })
+                Err(if can_wait { self.defer(&WAITING_FOR_NAME) } else { refusal })
             }
             (Some(_), None) => Err(self.defer(&WAITING_FOR_NAME)),
         }
@@ -199,30 +204,77 @@ impl Provisioner<'_> {
                 Ok(NameHolder::Vacated)
             }
             Some(owner) if self.has_pending_delivery(&[owner.id()], Pending::Any).await? => Ok(NameHolder::Busy(owner)),
-            Some(owner) if owner_by_link.is_some() => match Box::pin(self.reconcile(owner)).await {
-                // The holder's own delivery has reported that access remains.
-                Ok(()) | Err(GIVEN_UP) => {
-                    self.updated_holders.push(owner);
-                    Ok(NameHolder::Vacated)
-                }
-                Err(outcome) => Err(outcome),
-            },
+            Some(owner) if owner_by_link.is_some() => self.update_holder(owner).await,
             // A deletion may have ended after the search was answered, so the name is worth another try.
             Some(_) => Ok(NameHolder::Vacated),
-            None if self.can_adopt(content, &found) => Ok(NameHolder::Adoptable(found)),
+            None if self.can_adopt(content, &found).await? => Ok(NameHolder::Adoptable(found)),
             None => Ok(NameHolder::Other),
         }
     }
 
-    /// Whether a resource with the subject's name is the subject's own, or the result of this delivery's creation.
-    fn can_adopt(&self, content: &DesiredResource, found: &FoundResource) -> bool {
+    /// Brings a holder up to date that no delivery is about to.
+    async fn update_holder(&mut self, holder: Subject) -> StepResult<NameHolder> {
+        let state = self.read_state(holder).await?;
+        if state.0.is_none() && self.may_be_in_other_tables().await? {
+            return Ok(NameHolder::Other);
+        }
+
+        match Box::pin(self.reconcile(holder, state)).await {
+            // The holder's own delivery has reported that access remains.
+            Ok(()) | Err(GIVEN_UP) => {
+                self.updated_holders.push(holder);
+                Ok(NameHolder::Vacated)
+            }
+            Err(outcome) => Err(outcome),
+        }
+    }
+
+    /// Whether a process with another directory has served the channel. Its accounts look deleted to this one.
+    async fn may_be_in_other_tables(&self) -> StepResult<bool> {
+        let other =
+            if self.directory.reads_reference_tables() { DirectoryTables::Host } else { DirectoryTables::Reference };
+        let channel = &self.lease.delivery.channel;
+        let reading =
+            self.reads.with_own_statements(async |connection| was_ever_served_from(connection, channel, other).await);
+        reading.await.map_err(read_error_outcome)
+    }
+
+    /// The earliest time at which a POST without an answer may have created the subject's resource. A replica of the
+    /// last release notes none, so each retry counts too.
+    async fn find_first_post(&mut self, content: &DesiredResource) -> StepResult<Option<i64>> {
+        let noted = self.read_last_post(content).await?;
+        let recorded = self.is_retry().then(|| self.clock.now().saturating_sub_unsigned(self.lease.age.as_secs()));
+        Ok(noted.into_iter().chain(recorded).min())
+    }
+
+    /// Whether a resource with the subject's name is the subject's own, or the result of an earlier creation.
+    async fn can_adopt(&mut self, content: &DesiredResource, found: &FoundResource) -> StepResult<bool> {
         let theirs = found.external_id.as_deref();
         let shares_name = found.is_one_of_several;
+
         // A destination that shows no externalId hides the result of a creation whose response was lost.
-        let is_new = |created| created >= Utc::now() - self.age - MAX_CLOCK_SKEW;
-        let is_unanswered = self.is_retry && found.emails.is_empty() && found.created.is_some_and(is_new);
-        let is_created = theirs.is_none() && !shares_name && (self.created == Some(content.subject) || is_unanswered);
-        is_created || content.ownership(theirs, &found.emails, shares_name, self.links_by_name) == Ownership::Own
+        if theirs.is_none() && !shares_name {
+            let first_post = self.find_first_post(content).await?;
+            let is_new =
+                first_post.zip(found.created).is_some_and(|(sent, made)| made.timestamp() >= sent - MAX_CLOCK_SKEW);
+            if self.created == Some(content.subject) || (is_new && found.emails.is_empty()) {
+                return Ok(true);
+            }
+        }
+
+        let is_own = content.ownership(theirs, &found.emails, shares_name, self.links_by_name()) == Ownership::Own;
+        if !is_own || theirs.is_some() || matches!(content.subject, Subject::User(_)) {
+            return Ok(is_own);
+        }
+
+        // A name proves little about a group, so one with foreign members needs a takeover.
+        match read_all_members(&self.peer, &found.id).await {
+            Ok((status, members, _)) => {
+                Ok(status != MemberListStatus::Refused && members.without(&content.members).is_empty())
+            }
+            Err(ListError::Request(retry @ Outcome::Retry { .. })) => Err(retry),
+            Err(_) => Ok(false),
+        }
     }
 
     /// Returns whether to wait for `holder` to free the value that `content` needs. If `holder` waits in turn for the
@@ -231,18 +283,18 @@ impl Provisioner<'_> {
         &mut self,
         unique: UniqueAttribute,
         content: &DesiredResource,
-        link: &ResourceLink,
+        link: usize,
         holder: Subject,
     ) -> StepResult<bool> {
         let attribute = unique.attribute(content.subject);
         let (wanted, _) = self.read_state(holder).await?;
-        let has_placeholder = unique.with_placeholder(content.clone()).is_attribute_in_sync(attribute, link);
-        if has_placeholder {
+        let known = &self.links[link].known;
+        if known.has(&unique.with_placeholder(content.clone()), attribute) {
             return Ok(true);
         }
 
-        let in_turn = wanted.as_ref().is_some_and(|theirs| theirs.is_attribute_in_sync(attribute, link));
-        let has_waited_long = self.age > RENAME_DEADLOCK_TIMEOUT;
+        let in_turn = wanted.as_ref().is_some_and(|theirs| known.has(theirs, attribute));
+        let has_waited_long = self.lease.age > RENAME_DEADLOCK_TIMEOUT;
         if !in_turn && wanted.is_some_and(|theirs| unique.is_wanted_by_both(content, &theirs)) {
             // Fail after `RENAME_DEADLOCK_TIMEOUT`, because the holder may be waiting for another value of this
             // subject.
@@ -258,18 +310,14 @@ impl Provisioner<'_> {
     /// Gives a subject a temporary name or address. This breaks a circle: the subject is already on its way to a new
     /// one, which another subject holds.
     async fn write_placeholder(&mut self, unique: UniqueAttribute, subject: Subject) -> StepResult<()> {
-        let (Some(content), Some(link)) = self.read_state(subject).await? else { return Ok(()) };
-        let mut content = unique.with_placeholder(content);
-        let link = link.invalidate_with_etag(None);
-        let Some(mut response) = self.write_attributes(&content, &link).await? else { return Ok(()) };
-        // Name and address may both be taken, as they are if the name is the address.
-        if response.status() == 409 && content.addresses().next().is_some() {
-            content = UniqueAttribute::Name.with_placeholder(UniqueAttribute::Address.with_placeholder(content));
-            response = self.write_attributes(&content, &link).await?.unwrap_or(response);
-        }
-        ensure_success(&response)?;
-        self.observe(RemoteObservation::Linked(subject, content.link_after_update(link, response.etag())));
-        Ok(())
+        let is_open = |open: &OpenLink| open.known.subject() == subject && !open.known.is_gone();
+        let link = self.links.iter().position(is_open);
+        let ((Some(content), _), Some(link)) = (self.read_state(subject).await?, link) else { return Ok(()) };
+
+        let desired = unique.with_placeholder(content);
+        let mut change = Change::new(&desired, link);
+        change.tried.only = Some(unique.attribute(subject));
+        Box::pin(self.converge(&mut change)).await
     }
 }
 

@@ -1,4 +1,4 @@
-//! The wanted state of a resource, and the request bodies that lead to it (RFC 7643 4.1 and 4.2, RFC 7644 3.3 and 3.5).
+//! The wanted state of a resource (RFC 7643 4.1 and 4.2), and the digests that links keep of it.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -20,10 +20,15 @@ pub(crate) type AttributeDigests = BTreeMap<String, String>;
 /// The attributes that a host cannot set, because Postrider or the destination does.
 const RESERVED_ATTRIBUTES: [&str; 5] = ["schemas", "id", "externalId", "meta", "groups"];
 /// Sent only when a user is created. Nothing about it is stored.
-const PASSWORD_ATTRIBUTE: &str = "password";
+pub(super) const PASSWORD_ATTRIBUTE: &str = "password";
 pub(super) const ACTIVE_ATTRIBUTE: &str = "active";
 pub(super) const EMAILS_ATTRIBUTE: &str = "emails";
 pub(super) const EXTERNAL_ID_ATTRIBUTE: &str = "externalId";
+/// The attributes that identify a resource. Their last digests stay readable while they are unknown, because a
+/// comparison must still recognize the resource.
+const IDENTIFYING_ATTRIBUTES: [&str; 4] = [EXTERNAL_ID_ATTRIBUTE, "userName", "displayName", EMAILS_ATTRIBUTE];
+/// Precedes such a digest. No value has one that begins like this, so every release sends the attribute again.
+const UNKNOWN_PREFIX: char = '?';
 
 /// Whether a resource without a link belongs to a subject.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -43,8 +48,8 @@ pub(super) struct DesiredResource {
     attributes: Map<String, Value>,
     password: Option<Value>,
     verified_emails: Vec<String>,
-    /// Set if the destination accepts only one e-mail address.
-    primary_email_only: bool,
+    /// Whether the host has removed the subject, so that its resource is to be deleted.
+    pub(super) is_removed: bool,
     /// The remote ids of the group's members that the destination has.
     pub(super) members: RemoteIds,
     /// See [`ResolvedMembers::shared`].
@@ -53,8 +58,6 @@ pub(super) struct DesiredResource {
     pub(super) missing: Vec<Uuid>,
     /// See [`ResolvedMembers::unproven`].
     pub(super) unproven_members: RemoteIds,
-    /// See [`ResolvedMembers::are_doubted`].
-    pub(super) has_dirty_members: bool,
 }
 
 impl DesiredResource {
@@ -82,14 +85,13 @@ impl DesiredResource {
             shared_members: members.shared,
             missing: members.missing,
             unproven_members: members.unproven,
-            has_dirty_members: members.are_doubted,
             ..Self::new(subject, attributes)
         }
     }
 
     /// Stands for a subject that the host has removed. A user who cannot be deleted is disabled.
     pub(super) fn for_removed(subject: Subject) -> Self {
-        Self::new(subject, Map::from_iter([(ACTIVE_ATTRIBUTE.to_owned(), false.into())]))
+        Self { is_removed: true, ..Self::new(subject, Map::from_iter([(ACTIVE_ATTRIBUTE.to_owned(), false.into())])) }
     }
 
     fn new(subject: Subject, mut attributes: Map<String, Value>) -> Self {
@@ -99,12 +101,11 @@ impl DesiredResource {
             attributes,
             password: None,
             verified_emails: Vec::new(),
-            primary_email_only: false,
+            is_removed: false,
             members: RemoteIds::default(),
             shared_members: RemoteIds::default(),
             missing: Vec::new(),
             unproven_members: RemoteIds::default(),
-            has_dirty_members: false,
         }
     }
 
@@ -180,9 +181,9 @@ impl DesiredResource {
         self
     }
 
-    /// Whether the last request gave the resource of `link` the same value of `attribute`.
-    pub(super) fn is_attribute_in_sync(&self, attribute: &str, link: &ResourceLink) -> bool {
-        self.attributes.get(attribute).is_some_and(|value| link.content.get(attribute) == Some(&digest_of(value)))
+    /// Whether this is a user with an address whose name is none.
+    pub(super) fn has_short_name(&self) -> bool {
+        self.addresses().next().is_some() && !self.name().contains('@')
     }
 
     /// Whether the destination has once confirmed this value of `attribute`, and no other since.
@@ -190,20 +191,13 @@ impl DesiredResource {
         self.attributes.get(attribute).is_some_and(|value| link.was_sent(attribute, value.clone()))
     }
 
-    /// Whether requests name other e-mail addresses than the primary one.
     pub(super) fn has_secondary_emails(&self) -> bool {
-        let emails = self.attributes.get("emails").and_then(Value::as_array);
-        !self.primary_email_only && emails.is_some_and(|emails| emails.len() > 1)
-    }
-
-    /// Leaves all e-mail addresses but the primary one out of requests.
-    pub(super) fn with_primary_email_only(self) -> Self {
-        Self { primary_email_only: true, ..self }
+        self.addresses().nth(1).is_some()
     }
 
     /// Whether the destination already has exactly this content.
     pub(super) fn is_in_sync(&self, link: &ResourceLink) -> bool {
-        self.are_attributes_in_sync(link) && link.members == self.members && !link.is_dirty()
+        link.content.0 == self.digests() && link.members == self.members && !link.is_dirty()
     }
 
     /// Whether an attempt would have something to do. A member whom the destination lacks gets the group on arrival, if
@@ -213,97 +207,34 @@ impl DesiredResource {
         link.is_shared || !self.is_in_sync(link) || self.missing.iter().any(|member| !noted.contains(member))
     }
 
-    pub(super) fn are_attributes_in_sync(&self, link: &ResourceLink) -> bool {
-        link.content.0 == self.digests()
-    }
-
-    /// Whether a group differs from the last request only by members who joined.
-    pub(super) fn only_adds_members(&self, link: &ResourceLink) -> bool {
-        self.are_attributes_in_sync(link) && self.leavers(link).is_empty()
-    }
-
-    /// The remote ids of the users who may be in the group at the destination, and do not belong there.
-    pub(super) fn leavers(&self, link: &ResourceLink) -> RemoteIds {
-        let has_left = |id: &str| !self.members.contains(id) && !self.unproven_members.contains(id);
-        let may_be_there = [&link.members, &link.dirty.members, &link.keeps_access];
-        may_be_there.into_iter().fold(RemoteIds::default(), |leavers, ids| leavers.union(&ids.filter(has_left)))
-    }
-
-    /// The link to store once the attributes have been sent. A group's members are as they were.
-    pub(super) fn link_after_update(&self, link: ResourceLink, etag: Option<String>) -> ResourceLink {
-        ResourceLink { etag, content: self.digests().into(), missing: self.missing.clone(), ..link }
-    }
-
-    /// Notes in `link` that a request has carried `attribute`.
-    pub(super) fn note_sent(&self, attribute: &str, link: &mut ResourceLink) {
-        link.content.extend(self.attributes.get(attribute).map(|value| (attribute.to_owned(), digest_of(value))));
-    }
-
-    fn digests(&self) -> AttributeDigests {
+    pub(super) fn digests(&self) -> AttributeDigests {
         self.attributes.iter().map(|(name, value)| (name.clone(), digest_of(value))).collect()
     }
 
-    /// The attributes as requests contain them.
-    fn request_attributes(&self) -> impl Iterator<Item = (&String, Value)> {
-        self.attributes.iter().map(|(name, value)| match value.as_array() {
-            Some(emails) if self.primary_email_only && name == "emails" => {
-                let primary = emails.iter().find(|email| email["primary"] == true).or(emails.first());
-                (name, primary.cloned().into_iter().collect())
-            }
-            _ => (name, value.clone()),
-        })
+    /// The attributes as requests contain them. Some destinations accept only one e-mail address.
+    pub(super) fn request_attributes(&self, is_primary_only: bool) -> Map<String, Value> {
+        let mut attributes = self.attributes.clone();
+        if let Some(Value::Array(emails)) = attributes.get_mut(EMAILS_ATTRIBUTE).filter(|_| is_primary_only) {
+            let primary = emails.iter().find(|email| email["primary"] == true).or(emails.first());
+            *emails = primary.cloned().into_iter().collect();
+        }
+        attributes
     }
 
     /// The resource to create. A group's members are sent afterwards, because destinations limit how many one request
     /// may have.
-    pub(super) fn build_create_body(&self) -> Value {
-        let mut resource = self.to_json_map();
+    pub(super) fn build_create_body(&self, is_primary_only: bool) -> Value {
+        let mut resource = self.request_attributes(is_primary_only);
+        resource.insert("schemas".to_owned(), self.schemas(&resource));
         resource.extend(self.password.clone().map(|password| (PASSWORD_ATTRIBUTE.to_owned(), password)));
         resource.retain(|_, value| !is_empty(value));
         resource.into()
     }
 
-    /// The whole resource, to replace the one with this `id`. An empty list is part of it, because some destinations
-    /// keep what a request leaves out.
-    pub(super) fn build_put_body(&self, id: &str) -> String {
-        let mut resource = self.to_json_map();
-        resource.insert("id".to_owned(), id.into());
-        resource.retain(|_, value| !value.is_null());
-        let mut text = Value::from(resource).to_string();
-        if let Subject::Group(_) = self.subject {
-            // As a part of the `Value`, many members would need much memory.
-            text.truncate(text.len() - 1);
-            text.push_str(",\"members\":");
-            self.members.write_json(&mut text);
-            text.push('}');
-        }
-        text
-    }
-
-    /// The PATCH that sets all members of a group.
-    pub(super) fn build_member_list_patch(&self) -> String {
-        build_patch(vec![replace_operation("members", member_values(self.members.iter()))]).to_string()
-    }
-
-    fn to_json_map(&self) -> Map<String, Value> {
-        let extensions = self.attributes.keys().filter(|name| name.starts_with("urn:")).map(String::as_str);
-        let schemas: Vec<&str> = std::iter::once(self.subject.schema()).chain(extensions).collect();
-        let mut resource: Map<String, Value> =
-            self.request_attributes().map(|(name, value)| (name.clone(), value)).collect();
-        resource.insert("schemas".to_owned(), json!(schemas));
-        resource
-    }
-
-    /// The PATCH that leads to these attributes (RFC 7644 3.5.2): the difference to the last request, or all attributes
-    /// that Postrider manages if the last request is not known. `None` if there is no difference. A group's members are
-    /// changed by requests of their own.
-    pub(super) fn build_patch_body(&self, link: &ResourceLink) -> Option<Value> {
-        let sent = &link.content.0;
-        let digests = self.digests();
-        let changed = self.request_attributes().filter(|(name, _)| sent.get(*name) != digests.get(*name));
-        let mut operations: Vec<Value> = changed.map(|(name, value)| replace_operation(name, value)).collect();
-        operations.extend(sent.keys().filter(|name| !digests.contains_key(*name)).map(|name| remove_operation(name)));
-        (!operations.is_empty()).then(|| build_patch(operations))
+    /// The schemas of a resource with these attributes.
+    pub(super) fn schemas(&self, attributes: &Map<String, Value>) -> Value {
+        let extensions = attributes.keys().filter(|name| name.starts_with("urn:")).map(String::as_str);
+        std::iter::once(self.subject.schema()).chain(extensions).collect()
     }
 }
 
@@ -324,38 +255,23 @@ pub(super) fn build_emails_attribute(emails: Vec<ProvisionedEmail>) -> Value {
     emails.into_iter().enumerate().map(value).collect()
 }
 
-/// A PATCH request with these operations.
-pub(super) fn build_patch(operations: Vec<Value>) -> Value {
-    json!({ "schemas": ["urn:ietf:params:scim:api:messages:2.0:PatchOp"], "Operations": operations })
-}
-
-/// Sets an attribute, or removes it if it has no value.
-pub(super) fn replace_operation(name: &str, value: Value) -> Value {
-    if is_empty(&value) { remove_operation(name) } else { json!({ "op": "replace", "path": name, "value": value }) }
-}
-
-pub(super) fn remove_operation(path: &str) -> Value {
-    json!({ "op": "remove", "path": path })
-}
-
-pub(super) fn member_values(ids: impl IntoIterator<Item = impl AsRef<str>>) -> Value {
-    ids.into_iter().map(|id| json!({ "value": id.as_ref() })).collect()
-}
-
 /// Whether an attribute has no value. An empty list counts as none (RFC 7643 2.5).
 pub(super) fn is_empty(value: &Value) -> bool {
     value.is_null() || value.as_array().is_some_and(Vec::is_empty)
 }
 
-/// The digests of a user who is enabled, and whose other attributes are not known.
-fn enabled_user_digests() -> AttributeDigests {
-    AttributeDigests::from([(ACTIVE_ATTRIBUTE.to_owned(), digest_of(&Value::Bool(true)))])
+/// Makes the digest of the attribute `name` differ from that of any value.
+pub(super) fn make_unknown(name: &str, digest: &mut String) {
+    if !IDENTIFYING_ATTRIBUTES.contains(&name) {
+        digest.clear();
+    } else if !digest.starts_with(UNKNOWN_PREFIX) {
+        digest.insert(0, UNKNOWN_PREFIX);
+    }
 }
 
-/// Whether the destination is known to have the user enabled.
-pub(super) fn is_enabled(link: &ResourceLink) -> bool {
-    link.content.get(ACTIVE_ATTRIBUTE) == enabled_user_digests().get(ACTIVE_ATTRIBUTE)
-        && !link.dirty.attributes.iter().any(|name| name == ACTIVE_ATTRIBUTE)
+/// The last confirmed digest of an identifying attribute, even if it is unknown by now.
+pub(super) fn last_digest<'a>(digests: &'a AttributeDigests, attribute: &str) -> Option<&'a str> {
+    Some(digests.get(attribute)?.trim_start_matches(UNKNOWN_PREFIX)).filter(|digest| !digest.is_empty())
 }
 
 pub(super) fn digest_of(value: &Value) -> String {

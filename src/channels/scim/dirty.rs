@@ -1,7 +1,7 @@
 //! Dirty marks on a link: the parts of a resource that may differ at the destination. The columns are called
 //! `doubted_*`.
 //!
-//! An attempt writes its whole link when it ends, so it would overwrite a correction that was made meanwhile. Others
+//! An attempt writes its whole link, so it would overwrite a correction that was made meanwhile. Others
 //! therefore only append marks, and an attempt removes as many as it has read. A mark does not say what is right. The
 //! attempt reads that from the host, so an outdated mark costs a request and does no harm. A mark outlasts a delivery
 //! that is cancelled, expires or is sent by an older release, and the next synchronisation finds it.
@@ -9,13 +9,12 @@
 //! Statements that lock several links lock those of users first, and each kind in the order of its subjects.
 
 use sqlx::PgConnection;
-use sqlx::types::Json;
 use uuid::Uuid;
 
-use super::links::{ResourceLink, invalidate_digest};
+use super::links::ResourceLink;
 use super::remote_ids::RemoteIds;
 use super::subject::Subject;
-use crate::identity::directory::ids::DestinationId;
+use crate::identity::directory::ids::{AccountId, DestinationId};
 
 /// The mark that stands for all attributes but [`MEMBERS_ATTRIBUTE`].
 pub(super) const ALL_ATTRIBUTES: &str = "*";
@@ -35,53 +34,14 @@ pub(super) struct DirtyMarks {
     pub(super) members: RemoteIds,
     /// The length of the stored list of members, which can name one several times.
     #[sqlx(rename = "doubted_entries")]
-    entries: i32,
-}
-
-/// How many entries an attempt has read of each list of marks on its subject.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct HandledMarkCounts {
-    subject: Option<Subject>,
-    pub(super) attributes: i32,
-    pub(super) members: i32,
-}
-
-impl HandledMarkCounts {
-    pub(super) fn new(subject: Subject, link: Option<&ResourceLink>) -> Self {
-        link.map_or_else(Self::default, |ResourceLink { dirty, .. }| Self {
-            subject: Some(subject),
-            attributes: i32::try_from(dirty.attributes.len()).unwrap_or_default(),
-            members: dirty.entries,
-        })
-    }
-
-    /// An attempt may also write the link of a name's holder. That link keeps its marks for a delivery of its own.
-    pub(super) fn for_subject(self, subject: Subject) -> Self {
-        if self.subject == Some(subject) { self } else { Self::default() }
-    }
+    pub(super) entries: i32,
 }
 
 impl ResourceLink {
     pub(super) fn is_dirty(&self) -> bool {
         let has_marks = !self.dirty.attributes.is_empty() || !self.dirty.members.is_empty();
-        has_marks || self.unread_members.is_some() || !self.keeps_access.is_empty()
-    }
-
-    /// Returns a link that differs from any content in the dirty attributes.
-    pub(super) fn invalidate_dirty_attributes(mut self) -> Self {
-        let dirty = std::mem::take(&mut self.dirty.attributes);
-        // The names stay, so that an attribute that the host has dropped is still removed.
-        for (name, digest) in self.content.iter_mut() {
-            if dirty.iter().any(|dirty| dirty == name || dirty == ALL_ATTRIBUTES || dirty == ID_ATTRIBUTE) {
-                invalidate_digest(name, digest);
-            }
-        }
-        if dirty.iter().any(|dirty| dirty == MEMBERS_ATTRIBUTE) {
-            self.unread_members = Some(Json::default());
-        }
-        // An operator's retry or repair tries every form of a revocation again.
-        self.revocation.given_up.clear();
-        Self { etag: None, ..self }
+        let is_unfinished = !self.keeps_access.is_empty() || !self.revocation.to_restore.is_empty();
+        has_marks || is_unfinished || self.unread_members.is_some()
     }
 }
 
@@ -97,7 +57,7 @@ pub(super) async fn mark_dirty(
         "update postrider_identity.scim_links l
             set doubted_attributes = l.doubted_attributes || $3,
                 doubted_members = l.doubted_members || string_to_array($4, E'\\n'),
-                revocation = l.revocation - 'last'
+                revocation = l.revocation - 'last' - 'given_up'
           where l.destination_id = $1 and l.subject = $2",
     )
     .bind(destination)
@@ -118,7 +78,7 @@ pub(super) async fn mark_all_dirty(
     sqlx::query(
         "update postrider_identity.scim_links l
             set doubted_attributes = l.doubted_attributes || case l.kind when 'group' then array[$3, $4] else array[$3] end,
-                revocation = l.revocation - 'last'
+                revocation = l.revocation - 'last' - 'given_up'
           where l.destination_id = $1
             and l.subject = any (array(select locked.subject from postrider_identity.scim_links locked
                                         where locked.destination_id = $1 and locked.subject = any ($2)
@@ -135,28 +95,59 @@ pub(super) async fn mark_all_dirty(
     .map(drop)
 }
 
-/// Marks a user's membership in each group that was sent with that user.
+/// The reason why a user may no longer be in her groups.
+#[derive(Clone, Copy)]
+pub(super) enum MembershipDoubt {
+    /// Her id was linked to another account too.
+    Reassigned,
+    /// Some destinations take a disabled user out of her groups. If that was a moment ago, no read may show it yet.
+    Enabled {
+        was_just_disabled: bool,
+    },
+    Lost(AccountId),
+    /// The host may bring her back, and the destination may give her the same id. Groups that are removing her already
+    /// need no mark.
+    Deleted(AccountId),
+}
+
+/// Marks a user's membership in each group that may have her, and returns those groups. If she is gone, they note her
+/// as missing, so that her return finds them.
 pub(super) async fn mark_memberships_dirty(
     connection: &mut PgConnection,
     destination: DestinationId,
     remote_id: &str,
-) -> Result<(), sqlx::Error> {
-    sqlx::query(
+    doubt: MembershipDoubt,
+) -> Result<Vec<Uuid>, sqlx::Error> {
+    let (missing, may_lag) = match doubt {
+        MembershipDoubt::Reassigned => (None, false),
+        MembershipDoubt::Enabled { was_just_disabled } => (None, was_just_disabled),
+        MembershipDoubt::Lost(account) | MembershipDoubt::Deleted(account) => (Some(account), true),
+    };
+
+    sqlx::query_scalar(
         "update postrider_identity.scim_links l
-            set doubted_members = l.doubted_members || $2::text
+            set doubted_members = l.doubted_members || $2::text, missing = l.missing || $3::uuid[],
+                revocation = case when $4 then coalesce(l.revocation, '{}') || jsonb_build_object(
+                                       'left', coalesce(l.revocation -> 'left', '[]') || to_jsonb($2::text),
+                                       'accepted_at', extract(epoch from now())::bigint)
+                                  else l.revocation end
           where l.destination_id = $1
             and l.subject = any (array(select locked.subject from postrider_identity.scim_links locked
                                         where locked.destination_id = $1 and locked.kind = 'group'
-                                          and locked.members @> array[$2::text]
+                                          and case when locked.doubted_members @> array[$2::text] then not $5
+                                                   else locked.members @> array[$2::text] end
                                         order by locked.subject
-                                          for no key update))",
+                                          for no key update))
+      returning l.subject",
     )
     .bind(destination)
     .bind(remote_id)
+    .bind(missing.as_slice())
+    .bind(may_lag)
+    .bind(matches!(doubt, MembershipDoubt::Deleted(_)))
     .persistent(false)
-    .execute(connection)
+    .fetch_all(connection)
     .await
-    .map(drop)
 }
 
 pub(super) async fn groups_with_dirty_member(

@@ -8,7 +8,8 @@ use uuid::Uuid;
 
 use super::content::ACTIVE_ATTRIBUTE;
 use super::destinations::destination;
-use super::dirty::{groups_with_dirty_member, mark_all_dirty, mark_dirty};
+use super::dirty::{groups_with_dirty_member, mark_dirty};
+use super::known::Known;
 use super::links::subjects_by_remote_id;
 use super::order::new_deliveries;
 use super::remote_ids::RemoteIds;
@@ -22,15 +23,39 @@ use crate::model::names;
 use crate::queue::Effect;
 use crate::queue::record::insert::{NewEvent, insert};
 
-/// Finds the groups that lack `subject`, if it is an account, or have marked one of the remote ids in `dirty`.
-/// If it is a group, finds the group itself if a member that it lacks has arrived. Returns an effect that records a
-/// delivery for each, unless one waits already. Users with the remote ids `lost` get one too, which creates them again.
+/// The reasons to send other subjects after an attempt.
+#[derive(Default)]
+pub(super) struct FollowUp {
+    /// Whether the destination has an account that it did not have before, or the group lacks one that may have come.
+    pub(super) has_arrived: bool,
+    /// The groups whose members the attempt has marked.
+    pub(super) groups: Vec<Uuid>,
+    /// The remote ids whose memberships someone has marked.
+    pub(super) reassigned: Vec<String>,
+    /// The remote ids of joiners that the group was sent without, because the destination has lost them.
+    pub(super) lost_users: Vec<String>,
+}
+
+impl FollowUp {
+    /// Notes the final link of the delivery's own subject.
+    pub(super) fn note_link(&mut self, known: &Known, was_written: bool, is_retry: bool) {
+        if known.is_group() {
+            self.has_arrived |= was_written && known.has_missing_members();
+        } else if is_retry && known.is_enabled() {
+            // An earlier attempt may have ended between the writing of its link and the search for groups.
+            self.has_arrived = true;
+            self.reassigned.push(known.remote_id().to_owned());
+        }
+    }
+}
+
+/// Returns an effect that records a delivery for each group of `follow_up`, and for each group that lacks `subject`. If
+/// that is a group, it gets one if a member that it lacks has arrived. Lost users get one too, which creates them again.
 pub(super) async fn refresh_groups(
     connection: &mut PgConnection,
     id: DestinationId,
     subject: Subject,
-    dirty: &[&str],
-    lost: &[String],
+    follow_up: &FollowUp,
     tables: DirectoryTables,
 ) -> Result<Option<Effect>, sqlx::Error> {
     // `missing` lists the members that a group was sent without. A member whose link has the mark `id` is in doubt, and
@@ -48,19 +73,21 @@ pub(super) async fn refresh_groups(
                                and 'id' <> all (there.doubted_attributes))"
         }
     };
-    let mut groups: Vec<Uuid> =
-        sqlx::query_scalar(select).bind(id).bind(subject.id()).fetch_all(&mut *connection).await?;
-    for remote_id in dirty {
+    let mut groups = follow_up.groups.clone();
+    if follow_up.has_arrived || !follow_up.reassigned.is_empty() {
+        let lacking: Vec<Uuid> =
+            sqlx::query_scalar(select).bind(id).bind(subject.id()).fetch_all(&mut *connection).await?;
+        groups.extend(lacking);
+    }
+    for remote_id in &follow_up.reassigned {
         groups.extend(groups_with_dirty_member(connection, id, remote_id).await?);
     }
 
     let mut subjects: Vec<Subject> = Vec::new();
-    if !lost.is_empty() {
-        let lost: Vec<&str> = lost.iter().map(String::as_str).collect();
+    if !follow_up.lost_users.is_empty() {
+        let lost: Vec<&str> = follow_up.lost_users.iter().map(String::as_str).collect();
         subjects.extend(subjects_by_remote_id(connection, id, "user", &lost).await?.into_values().flatten());
-        mark_all_dirty(connection, id, &subjects).await?;
-        // The user may exist at the destination after all. With this mark, the delivery sends the user's groups in
-        // either case.
+        // The request for `active` shows whether the user exists, and her delivery then sends her groups in either case.
         for user in &subjects {
             mark_dirty(connection, id, *user, &[ACTIVE_ATTRIBUTE.to_owned()], &RemoteIds::default()).await?;
         }

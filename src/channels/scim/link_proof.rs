@@ -163,6 +163,11 @@ pub(super) fn is_unique_id(remote_id: &str) -> bool {
     Uuid::try_parse(remote_id).is_ok_and(|id| !matches!(id.get_version(), Some(Version::Md5 | Version::Sha1)))
 }
 
+/// A destination that counts its resources gives their ids out again after a restore.
+pub(super) fn is_numbered_id(remote_id: &str) -> bool {
+    remote_id.bytes().all(|byte| byte.is_ascii_digit())
+}
+
 /// Judges by name and addresses. The values that were last sent count too, because a change or a deletion may still
 /// wait.
 fn proof_by_attributes(

@@ -4,8 +4,8 @@
 //! A *destination* is a SCIM service provider. Each change of an account or a group is recorded as one delivery to each
 //! destination, in the channel [`Scim`], and is in order with the others about the same subject.
 //! The delivery names only its [`Subject`]; the sender reads the current state when it sends. A *link* remembers the
-//! state of a subject at a destination. So a request contains only the differences, and there is no request if nothing
-//! differs. A [comparison](Scim::compare) reads the destination, and marks the wrong links dirty.
+//! state of a subject at a destination. It also knows which parts are unknown. So a request contains only what is
+//! different or unknown, and there is no request if nothing is. A [comparison](Scim::compare) reads the destination, and marks the wrong links dirty.
 //!
 //! Accounts and groups belong to the host: see
 //! [`ProvisioningDirectory`](crate::identity::directory::ProvisioningDirectory).
@@ -16,7 +16,6 @@
 struct Guide;
 
 mod attempt;
-mod attempt_report;
 mod attempt_start;
 mod authorization;
 mod backlog;
@@ -26,35 +25,40 @@ mod comparison;
 mod compat;
 mod conflicts;
 mod content;
+mod creation;
 mod destinations;
 mod dirty;
 mod failed_revocations;
 mod flat_attributes;
 mod group_refresh;
+mod known;
 mod link_proof;
 mod links;
-mod member_batches;
 mod member_list;
-mod members;
-mod method;
+mod open_link;
 pub(crate) mod order;
 pub(crate) mod other_directory;
 mod pace;
 mod paging;
 mod peer;
+mod plan;
 mod provision;
 mod quirks;
+mod reading;
 mod receivers;
 pub(crate) mod remaining_access;
 mod remote_ids;
+mod request;
+mod request_body;
 mod response;
-mod revocation;
 mod send_decision;
 mod shared_ids;
+mod shown;
 mod subject;
 mod subject_state;
 mod synchronise;
-mod update;
+mod tried;
+mod writing;
 
 pub use self::channel::{Scim, ScimPayload};
 pub use self::comparison::{Action, CompareError, Comparison, ComparisonProgress, Difference, Gap, Repaired};

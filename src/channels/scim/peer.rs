@@ -14,7 +14,7 @@ use super::body::{BodyError, BodySelection, ParsedBody, Resource, SearchFilter};
 use super::content::quote_filter_value;
 use super::pace::RequestPacer;
 use super::quirks::{DestinationQuirks, QuirkCache};
-use super::response::{ScimResponse, UNAUTHORIZED_RETRY_DELAY};
+use super::response::{MEDIA_TYPE, ScimResponse, UNAUTHORIZED_RETRY_DELAY};
 use super::subject::Subject;
 use crate::identity::directory::ids::DestinationId;
 use crate::model::error_kinds::{NOT_SCIM, UNCONFIRMED_DELETION};
@@ -22,8 +22,6 @@ use crate::model::mutex::IgnorePoison;
 use crate::outbound::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue, IF_MATCH};
 use crate::outbound::oauth::{FETCH_RETRY_DELAY, TokenError};
 use crate::outbound::{Bytes, Destination, HeaderMap, HttpsClient, Method, Reply, judge, pass_on_trace, set_last_code};
-
-const MEDIA_TYPE: HeaderValue = HeaderValue::from_static("application/scim+json");
 
 /// The outcome if a web page or a proxy has answered in the destination's place.
 pub(super) const NOT_SCIM_RETRY: Outcome = Outcome::retry(Reason::declared(&NOT_SCIM));
@@ -176,6 +174,11 @@ impl ScimPeer<'_> {
         self.send(Method::GET, &path, Some(query), None, None, selection).await
     }
 
+    /// Like [`Self::query`], but keeps all of the response.
+    pub(super) async fn query_whole(&self, subject: Subject, query: &str) -> ResponseResult {
+        self.send(Method::GET, &[subject.endpoint()], Some(query), None, None, BodySelection::Whole).await
+    }
+
     pub(super) async fn find(
         &self,
         subject: Subject,
@@ -281,7 +284,7 @@ impl ScimPeer<'_> {
     ///
     /// A proxy that has lost its route sends an empty 200 or a web page to every request. Some destinations confirm a
     /// change in the same way, but answer a read with JSON. The route may have come back before that read, so the
-    /// change is sent again, unless the destination is known to confirm like this.
+    /// change is sent again, unless the destination is known to confirm like this and no probe has met a proxy.
     pub(super) async fn write_with_proof(
         &self,
         method: Method,
@@ -296,10 +299,11 @@ impl ScimPeer<'_> {
         }
 
         self.allow_time_for_proof();
-        if !self.is_alive().await? {
+        let mut has_met_proxy = false;
+        if !self.probe(&mut has_met_proxy).await? {
             return Err(NOT_SCIM_RETRY);
         }
-        if self.quirks().confirms_without_json {
+        if self.quirks().confirms_without_json && !has_met_proxy {
             return Ok(response);
         }
 
@@ -326,10 +330,12 @@ impl ScimPeer<'_> {
     /// request, and then give the 404 again, because it may have come back in between. That proof also covers a GET of
     /// the same resource which follows at once. A second proof would exceed a low rate limit in every attempt.
     ///
-    /// The destination's rate limit must still allow four requests in a row. The limit must allow more to find a group
-    /// gone, and to get past members whom the destination keeps refusing, because each attempt sends those again. If an
-    /// empty destination answers 404 to every query, a deletion is retried until it has a resource again. A load
-    /// balancer that sends only some requests to a server without the application can defeat the proof.
+    /// A 404 with a SCIM error is the destination's own, so it is not repeated, and stands even if a rate limit refuses
+    /// the probe. The probe is still sent, because some servers give such a 404 for each path below a wrong base URL.
+    ///
+    /// For a 404 without one, the destination's rate limit must allow four requests in a row. If an empty destination
+    /// answers 404 to every query, a deletion is retried until it has a resource again. A load balancer that sends only
+    /// some requests to a server without the application can defeat the proof.
     async fn send(
         &self,
         method: Method,
@@ -347,10 +353,14 @@ impl ScimPeer<'_> {
             return Ok(response);
         }
         self.allow_time_for_proof();
-        if !self.is_alive().await? {
-            return Err(Outcome::Retry { reason: Reason::Code(response.status), not_before: response.retry_after });
-        }
-        let response = self.exchange(method, path, query, etag, body, selection).await?;
+        let response = match (self.is_alive().await, response.is_scim_error()) {
+            (Ok(false), _) => {
+                return Err(Outcome::Retry { reason: Reason::Code(response.status), not_before: response.retry_after });
+            }
+            (_, true) => response,
+            (Ok(true), false) => self.exchange(method, path, query, etag, body, selection).await?,
+            (Err(outcome), false) => return Err(outcome),
+        };
         if response.status() == 404 {
             *self.proven_missing.locked() = resource.map(str::to_owned);
         }
@@ -360,6 +370,10 @@ impl ScimPeer<'_> {
     /// Whether the destination itself answers one of the [`LIVENESS_PROBES`]. A success with JSON, a 204, an empty SCIM
     /// list and a refusal of the query as unsupported all count.
     pub(super) async fn is_alive(&self) -> Result<bool, Outcome> {
+        self.probe(&mut false).await
+    }
+
+    async fn probe(&self, has_met_proxy: &mut bool) -> Result<bool, Outcome> {
         for (endpoint, query) in LIVENESS_PROBES {
             let response = self.exchange(Method::GET, &[endpoint], query, None, None, BodySelection::Nothing).await?;
             if response.status() == 204 || is_unsupported(&response) {
@@ -375,7 +389,7 @@ impl ScimPeer<'_> {
                     return Err(outcome);
                 }
                 _ if response.is_empty_list() => return Ok(true),
-                _ => {}
+                _ => *has_met_proxy |= response.may_be_from_proxy(),
             }
         }
         Ok(false)
@@ -391,8 +405,8 @@ impl ScimPeer<'_> {
         selection: BodySelection<'_>,
     ) -> ResponseResult {
         let destination = self.base.below(path, query).map_err(|_| Outcome::failed(Reason::RefusedDestination))?;
-        let mut headers = HeaderMap::from_iter([(ACCEPT, MEDIA_TYPE)]);
-        headers.extend(body.as_ref().map(|_| (CONTENT_TYPE, MEDIA_TYPE)));
+        let mut headers = HeaderMap::from_iter([(ACCEPT, HeaderValue::from_static(MEDIA_TYPE))]);
+        headers.extend(body.as_ref().map(|_| (CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE))));
         headers.extend(etag.and_then(|etag| HeaderValue::from_str(etag).ok()).map(|etag| (IF_MATCH, etag)));
         let body = body.unwrap_or_default();
 

@@ -1,31 +1,30 @@
-//! Brings a subject's resource at a destination up to date: compares the wanted state with the link and sends the
-//! differences. Each attempt runs it once for its subject.
-//!
-//! The result is the same however an earlier attempt ended. Before a resource is created, it is looked up by its
-//! `externalId`, and every write contains everything that differs.
+//! Brings a subject's resource at a destination up to date: links it, and then takes the [planner's](super::plan) steps
+//! until none is left. Each attempt runs it once for its subject.
 
 use std::time::Duration;
 
 use postrider_actors::{ErrorKind, Lease, Outcome, QueueError, Reason};
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::backlog::{Pending, has_pending_delivery};
-use super::body::SearchFilter;
-use super::conflicts::NameHolder;
-use super::content::{ACTIVE_ATTRIBUTE, DesiredResource, EXTERNAL_ID_ATTRIBUTE, is_enabled};
+use super::content::DesiredResource;
 use super::destinations::{ChangeMethod, ScimDestination};
-use super::links::{RemoteObservation, ResourceLink, has_links};
-use super::member_batches::MemberBatches;
-use super::method::MethodChoice;
-use super::peer::{FoundResource, ScimPeer, SearchError, is_unconfirmed_404};
+use super::group_refresh::FollowUp;
+use super::known::Known;
+use super::open_link::OpenLink;
+use super::peer::ScimPeer;
+use super::plan::{self, GIVEN_UP, Situation, Step};
+use super::quirks::DestinationQuirks;
+use super::request::{Answer, Purpose, Reply};
 use super::response::ScimResponse;
-use super::revocation::{GIVEN_UP, Target};
 use super::subject::Subject;
 use super::subject_state::{DesiredAndLink, read_subject_state};
-use super::update::Update;
+use super::tried::Tried;
 use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::ids::DestinationId;
-use crate::model::error_kinds::{WAITING_FOR_MEMBERS, WAITING_FOR_NAME};
+use crate::model::error_kinds::WAITING_FOR_MEMBERS;
+use crate::outbound::set_last_code;
 use crate::queue::Reads;
 
 /// A step's result, or the outcome that ends the attempt early.
@@ -55,23 +54,21 @@ pub(super) struct StartingPoint {
 pub(super) struct Provisioner<'a> {
     pub(super) directory: &'a dyn ProvisioningDirectory,
     pub(super) reads: &'a Reads,
+    pub(super) lease: &'a Lease,
+    pub(super) settings: &'a AttemptSettings,
     pub(super) peer: ScimPeer<'a>,
     pub(super) destination: ScimDestination,
-    pub(super) method: MethodChoice,
-    /// Whether the operator lets a name alone link an account that the destination has already.
-    pub(super) links_by_name: bool,
-    /// Whether the operator limits the rate of the destination's attempts.
-    pub(super) has_rate_limit: bool,
+    pub(super) method: ChangeMethod,
+    /// See [`DestinationQuirks::declared_patch`].
+    pub(super) declared_patch: Option<Option<bool>>,
+    pub(super) clock: Clock,
     /// The host's own id of the delivery's subject, if the delivery is about its removal.
     pub(super) removed_external_id: Option<String>,
+    /// The links of the subject and of the holders of its name. They are stored whatever the attempt's outcome is.
+    pub(super) links: Vec<OpenLink>,
+    pub(super) follow_up: FollowUp,
     /// The subject whose resource this attempt has created last.
     pub(super) created: Option<Subject>,
-    /// The age of the delivery.
-    pub(super) age: Duration,
-    /// Whether it was attempted before. That attempt may have changed the resource without noting it.
-    pub(super) is_retry: bool,
-    /// These are stored whatever the attempt's outcome is.
-    pub(super) observations: Vec<RemoteObservation>,
     /// Subjects that this attempt has started on. Each is brought up to date only once.
     pub(super) visited: Vec<Subject>,
     /// Those of `visited` that held a name or an address, and that this attempt has finished with.
@@ -79,30 +76,35 @@ pub(super) struct Provisioner<'a> {
     /// Whether a part of the work is done, such as some of a group's members, so that another attempt can go on from
     /// there.
     pub(super) has_progressed: bool,
-    /// The change of a group's members that is being sent.
-    pub(super) member_sync: Option<MemberBatches>,
-    /// The subject's state as it was first read, until it is used.
-    pub(super) prefetched_state: Option<DesiredAndLink>,
-    /// The resource that a request without a response may have changed.
-    pub(super) unconfirmed_write: Option<(Subject, ResourceLink)>,
-    /// Whether the destination has an account that it did not have before.
-    pub(super) has_arrived: bool,
     /// Whether a conflict may come from an address whose holder cannot be found, and may give it up soon.
     pub(super) may_lack_address: bool,
-    /// The remote ids of accounts that the destination has lost.
-    pub(super) lost: Vec<String>,
-    /// The remote ids of joiners that the group was sent without, because the destination has lost them.
-    pub(super) left_out: Vec<String>,
-    /// The subjects whose resource this attempt has created or found.
-    pub(super) newly_linked: Vec<Subject>,
-    /// The remote ids that several accounts were linked to. The memberships of these ids have been marked dirty.
-    pub(super) reassigned: Vec<String>,
-    /// Whether the account may have been disabled at the destination before this attempt.
-    pub(super) may_be_disabled: bool,
-    /// Whether the delivery's subject is to lose access, or some of its members are.
-    pub(super) is_revocation: bool,
-    /// Whether the current request belongs to a revocation, which checks its result by itself.
-    pub(super) is_sending_revocation: bool,
+}
+
+/// The change of one linked resource.
+pub(super) struct Change<'a> {
+    pub(super) desired: &'a DesiredResource,
+    /// The index in [`Provisioner::links`].
+    pub(super) link: usize,
+    pub(super) tried: Tried,
+}
+
+impl<'a> Change<'a> {
+    pub(super) fn new(desired: &'a DesiredResource, link: usize) -> Self {
+        Self { desired, link, tried: Tried::default() }
+    }
+}
+
+/// The database's time in seconds, counted on from the last statement that has returned it.
+pub(super) struct Clock(i64, Instant);
+
+impl Clock {
+    pub(super) fn at(seconds: i64) -> Self {
+        Self(seconds, Instant::now())
+    }
+
+    pub(super) fn now(&self) -> i64 {
+        self.0.saturating_add_unsigned(self.1.elapsed().as_secs())
+    }
 }
 
 impl<'a> Provisioner<'a> {
@@ -110,256 +112,188 @@ impl<'a> Provisioner<'a> {
         directory: &'a dyn ProvisioningDirectory,
         reads: &'a Reads,
         peer: ScimPeer<'a>,
-        lease: &Lease,
-        settings: &AttemptSettings,
-        StartingPoint { destination, method, state }: StartingPoint,
+        lease: &'a Lease,
+        settings: &'a AttemptSettings,
+        (destination, method): (ScimDestination, ChangeMethod),
         removed_external_id: Option<String>,
     ) -> Self {
-        let (_, link) = &state;
-        let may_be_disabled = link.as_ref().is_some_and(|link| !is_enabled(link));
+        let declared_patch = match destination.patches {
+            Some(true) => Some(Some(true)),
+            // A destination may have got PATCH since, so it is asked again when its quirks have ended.
+            Some(false) => peer.quirks().declared_patch,
+            None => peer.quirks().declared_patch.filter(Option::is_none),
+        };
 
         Self {
             directory,
             reads,
+            lease,
+            settings,
             peer,
-            method: MethodChoice::new(method, destination.patches),
-            links_by_name: settings.linking_by_name.contains(&destination.id),
             destination,
-            has_rate_limit: settings.has_rate_limit,
+            method,
+            declared_patch,
+            clock: Clock::at(0),
             removed_external_id,
+            links: Vec::new(),
+            follow_up: FollowUp::default(),
             created: None,
-            age: lease.age,
-            is_retry: lease.attempt > 1,
-            prefetched_state: Some(state),
-            observations: Vec::new(),
             visited: Vec::new(),
             updated_holders: Vec::new(),
             has_progressed: false,
-            unconfirmed_write: None,
-            member_sync: None,
-            has_arrived: false,
             may_lack_address: false,
-            lost: Vec::new(),
-            left_out: Vec::new(),
-            newly_linked: Vec::new(),
-            reassigned: Vec::new(),
-            may_be_disabled,
-            is_revocation: false,
-            is_sending_revocation: false,
         }
     }
 
     /// Brings the resource of `subject` to its wanted state: creates, updates or deletes it, or does nothing.
-    pub(super) async fn reconcile(&mut self, subject: Subject) -> StepResult<()> {
+    pub(super) async fn reconcile(&mut self, subject: Subject, mut state: DesiredAndLink) -> StepResult<()> {
         self.visited.push(subject);
-        let mut state = match self.prefetched_state.take() {
-            Some(state) => state,
-            None => self.read_state(subject).await?,
-        };
-        let is_state_outdated = Box::pin(self.resolve_shared_ids(subject, &state)).await?;
-        if is_state_outdated {
+        if Box::pin(self.resolve_shared_members(&state)).await? {
             state = self.read_state(subject).await?;
         }
 
-        let (content, mut link) = state;
-        if let Some(dirty_link) = link.take_if(|link| !link.dirty.attributes.is_empty()) {
-            let invalidated = link.insert(dirty_link.invalidate_dirty_attributes());
-            self.observe(RemoteObservation::Linked(subject, invalidated.clone()));
+        let (content, link) = state;
+        let desired = &content.unwrap_or_else(|| DesiredResource::for_removed(subject));
+        let mut change = None;
+        if let Some(link) = link {
+            let opened = change.insert(Change::new(desired, self.open_stored_link(&link, desired).await?));
+            if !Box::pin(self.prove_link(opened, &link)).await? {
+                change = None;
+            }
         }
-        // An earlier attempt may have changed the resource without noting it in the link.
-        if self.is_retry {
-            link = link.map(ResourceLink::invalidate);
-        }
-        let Some(content) = content else { return self.delete(subject, link).await };
 
         // A group waits for members that are on their way. Members who left do not stay in it meanwhile.
-        let lacks_members =
-            self.age < MEMBER_WAIT_TIMEOUT && self.has_pending_delivery(&content.missing, Pending::OnItsWay).await?;
-        if lacks_members && link.as_ref().is_none_or(|link| content.only_adds_members(link)) {
+        let may_wait = self.lease.age < MEMBER_WAIT_TIMEOUT;
+        let lacks_members = may_wait && self.has_pending_delivery(&desired.missing, Pending::OnItsWay).await?;
+        let only_adds_members = |known: &Known| known.keeps_access().is_empty() && known.differing(desired).is_empty();
+        if lacks_members && change.as_ref().is_none_or(|change| only_adds_members(self.known(change))) {
             return Err(self.defer(&WAITING_FOR_MEMBERS));
         }
 
-        // An account that arrives finds its groups by `missing`, so that list must be right even if no request follows.
-        if let Some(link) = link.as_mut().filter(|link| link.missing != content.missing) {
-            link.missing.clone_from(&content.missing);
-            self.observe(RemoteObservation::Linked(subject, link.clone()));
-        }
-
-        let may_name_lost_member = self.should_await_dirty_members(&content);
-        let result = match link {
-            Some(link) if content.is_in_sync(&link) => Ok(()),
-            Some(link) => Box::pin(self.update_or_restore(content, link)).await,
-            None => Box::pin(self.create(content)).await,
-        };
-        match result {
+        match Box::pin(self.link_and_converge(desired, change)).await {
             Ok(()) | Err(GIVEN_UP) if lacks_members => Err(self.defer(&WAITING_FOR_MEMBERS)),
-            Err(GIVEN_UP) => result,
-            // The destination may have refused a member whose own delivery is about to restore that user.
-            Err(Outcome::Failed { .. }) if may_name_lost_member => Err(self.defer(&WAITING_FOR_MEMBERS)),
             result => result,
         }
     }
 
-    /// Whether a member whom the destination refuses may be restored soon, by her own delivery.
-    pub(super) fn should_await_dirty_members(&self, content: &DesiredResource) -> bool {
-        content.has_dirty_members && self.age < MEMBER_WAIT_TIMEOUT
-    }
-
-    /// Creates the resource, unless the destination has it already.
-    async fn create(&mut self, mut content: DesiredResource) -> StepResult<()> {
-        let subject = content.subject;
-        match self.find_to_adopt(&content).await {
-            Ok(Some(found)) => return self.adopt(content, found).await,
-            Ok(None) => {}
-            // An empty destination may answer 404 to every GET. Only its first resource can show that it is running.
-            Err(outcome) if is_unconfirmed_404(outcome) && !self.has_links().await? => {}
-            Err(outcome) => return Err(outcome),
-        }
-
-        let mut had_conflict = false;
-        let response = loop {
-            let response = self.peer.create(subject, &content.build_create_body()).await?;
-            match response.status() {
-                400 if content.has_secondary_emails() => content = content.with_primary_email_only(),
-                409 if !had_conflict => {
-                    had_conflict = true;
-                    let no_link = None;
-                    if let Some(found) = self.resolve_conflict(&content, no_link, &response).await? {
-                        return self.adopt(content, found).await;
-                    }
-                }
-                _ => break response,
-            }
-        };
-        ensure_success(&response)?;
-        self.created = Some(subject);
-
-        let id = match response.resource_id() {
-            Some(id) => Some(id),
-            None => self.find_to_adopt(&content).await?.map(|found| found.id),
-        };
-        // Without an id, the resource could be neither changed nor deleted, and a retry could create it twice.
-        let id = id.ok_or(Outcome::failed(Reason::Protocol))?;
-
-        let no_etag = None;
-        let mut link = content.link_after_update(ResourceLink::with_unknown_content(id, no_etag), response.etag());
-        // Some destinations enable each new user.
-        if content.is_disabled() && response.body.is_ok_and(|body| body.is_active == Some(true)) {
-            link.content.remove(ACTIVE_ATTRIBUTE);
-        }
-        self.observe_new_link(subject, link.clone());
-
-        // A new group has no members yet.
-        if content.is_in_sync(&link) { Ok(()) } else { self.update(&mut Update::new(content, link)).await }
-    }
-
-    async fn has_links(&self) -> StepResult<bool> {
-        let destination = self.destination.id;
-        self.reads
-            .with_connection(async |connection| has_links(connection, destination).await)
-            .await
-            .map_err(read_error_outcome)
-    }
-
-    /// Finds a resource that is the subject's own, by its `externalId` or else by its name.
-    async fn find_to_adopt(&mut self, content: &DesiredResource) -> StepResult<Option<FoundResource>> {
-        let subject = content.subject;
-        if !self.peer.quirks().ignores_external_ids {
-            match self.peer.find(subject, SearchFilter::new("externalId", content.external_id())).await {
-                Ok(found) => return Ok(found),
-                Err(SearchError::Failed(outcome)) => return Err(outcome),
-                Err(SearchError::Unsupported(_)) => {
-                    self.peer.update_quirks(|quirks| quirks.ignores_external_ids = true)
-                }
+    /// Changes the linked resource. If there is none, or the destination has lost it, finds or creates one first.
+    async fn link_and_converge(&mut self, desired: &DesiredResource, linked: Option<Change<'_>>) -> StepResult<()> {
+        if let Some(mut change) = linked {
+            self.converge(&mut change).await?;
+            if !self.close_if_gone(&change).await? || desired.is_removed {
+                return Ok(());
             }
         }
-        match self.find_name_holder(content).await? {
-            NameHolder::Adoptable(found) => Ok(Some(found)),
-            NameHolder::Busy(_) => Err(self.defer(&WAITING_FOR_NAME)),
-            NameHolder::Vacated | NameHolder::Itself | NameHolder::Other | NameHolder::Unknown => Ok(None),
-        }
+
+        let Some(link) = Box::pin(self.find_or_create(desired)).await? else { return Ok(()) };
+        let mut change = Change::new(desired, link);
+        self.converge(&mut change).await?;
+
+        // An old search has found a deleted resource, or the destination does not know its new one everywhere yet.
+        let is_lost = self.close_if_gone(&change).await? && !desired.is_disabled();
+        if is_lost { Err(Outcome::retry(Reason::NoTarget)) } else { Ok(()) }
     }
 
-    /// Finds the resource that was created for `subject`, whose name may not be known any longer.
-    async fn find_by_external_id(&self, subject: Subject) -> StepResult<Option<FoundResource>> {
-        let removed_as = self.removed_external_id.clone().filter(|_| self.visited.first() == Some(&subject));
-        let external_id = removed_as.unwrap_or_else(|| subject.id().to_string());
-        match self.peer.find(subject, SearchFilter::new("externalId", &external_id)).await {
-            Err(SearchError::Unsupported(_)) => self.peer.find_in_list(subject, &external_id).await,
-            found => Ok(found?),
-        }
-    }
-
-    /// Links a resource that exists already, and updates it.
-    async fn adopt(&mut self, content: DesiredResource, found: FoundResource) -> StepResult<()> {
-        let link = ResourceLink::for_adopted_resource(content.subject, found.id, found.etag);
-        self.observe_new_link(content.subject, link.clone());
-        self.update(&mut Update::new(content, link)).await
-    }
-
-    /// Updates a linked resource, or creates it again if the destination has lost it.
-    async fn update_or_restore(&mut self, content: DesiredResource, link: ResourceLink) -> StepResult<()> {
-        let mut update = Update::new(content, link);
-        let result = self.update(&mut update).await;
-        if !update.is_gone {
-            return result;
-        }
-
-        let Update { content, link, .. } = update;
-        self.member_sync = None;
-        self.observe(RemoteObservation::Gone(content.subject));
-        self.lost.extend(matches!(content.subject, Subject::User(_)).then_some(link.remote_id));
-        self.create(content).await
-    }
-
-    /// Deletes the resource of a subject that the host has removed.
-    async fn delete(&mut self, subject: Subject, link: Option<ResourceLink>) -> StepResult<()> {
-        let link = match link {
-            Some(link) => link,
-            // An earlier attempt may have created it without getting a response.
-            None => {
-                let Some(found) = self.find_by_external_id(subject).await? else { return Ok(()) };
-                self.newly_linked.push(subject);
-                let external_id = found.external_id.unwrap_or_default();
-                ResourceLink::with_unknown_content(found.id, None).with_found(EXTERNAL_ID_ATTRIBUTE, &external_id)
-            }
-        };
-
-        let target = match subject {
-            Subject::User(_) => Target::DeletedUser,
-            Subject::Group(_) => Target::DeletedGroup,
-        };
-        let mut update = Update::new(DesiredResource::for_removed(subject), link);
-        Box::pin(self.revoke(&mut update, target)).await?.map_or(Ok(()), Err)
-    }
-
-    /// Notes the link of an update as it is now.
-    pub(super) fn note_link(&mut self, update: &Update) {
-        self.observe(RemoteObservation::Linked(update.content.subject, update.link.clone()));
-    }
-
-    fn observe_new_link(&mut self, subject: Subject, link: ResourceLink) {
-        self.observe(RemoteObservation::Linked(subject, link));
-        self.newly_linked.push(subject);
-        self.has_arrived |= matches!(subject, Subject::User(_));
-    }
-
-    /// Notes a fact about a subject's resource. It replaces earlier ones about the same subject.
-    pub(super) fn observe(&mut self, observation: RemoteObservation) {
-        if let RemoteObservation::Linked(subject, _) | RemoteObservation::Gone(subject) = observation {
-            self.observations.retain(|earlier| match earlier {
-                RemoteObservation::Linked(of, _) | RemoteObservation::Gone(of) => *of != subject,
-                RemoteObservation::SupportsPatch(_) => true,
+    /// Takes the planner's steps until none is left. It succeeds too if the resource is gone.
+    pub(super) async fn converge(&mut self, change: &mut Change<'_>) -> StepResult<()> {
+        loop {
+            self.leave_out_lost_joiners(change);
+            let step = plan::next(&Situation {
+                desired: change.desired,
+                known: &self.links[change.link].known,
+                tried: &change.tried,
+                quirks: DestinationQuirks { declared_patch: self.declared_patch, ..self.peer.quirks() },
+                method: self.method,
+                has_rate_limit: self.settings.has_rate_limit,
+                now: self.clock.now(),
             });
+
+            match step {
+                Step::Send(request) => Box::pin(self.send(change, request)).await?,
+                Step::Read(read) => Box::pin(self.read(change, read)).await?,
+                Step::ResolveConflict => Box::pin(self.free_name(change)).await?,
+                Step::End { outcome, has_given_up } => return self.end(change, outcome, has_given_up),
+            }
         }
-        self.observations.push(observation);
+    }
+
+    /// Lets the request be repeated if its conflict can be resolved, and otherwise notes it as refused.
+    async fn free_name(&mut self, change: &mut Change<'_>) -> StepResult<()> {
+        let Some((request, reply)) = change.tried.conflict.take() else { return Ok(()) };
+        // A placeholder changes the resource.
+        change.tried.is_copy_current = false;
+
+        match self.resolve_conflict(change.desired, Some(change.link), reply.outcome).await {
+            Err(outcome @ (Outcome::Failed { .. } | Outcome::Deferred { .. })) => {
+                change.tried.note_reply(request, Reply { answer: Answer::Refused, outcome, ..reply });
+                Ok(())
+            }
+            result => result.map(drop),
+        }
+    }
+
+    fn end(&mut self, change: &Change<'_>, outcome: Outcome, has_given_up: bool) -> StepResult<()> {
+        if change.tried.only.is_none() {
+            let is_final = matches!(outcome, Outcome::Succeeded | Outcome::Failed { .. });
+            let given_up_by = has_given_up.then_some(self.lease.delivery.id.as_uuid());
+            self.known(change).finish(is_final, given_up_by);
+        }
+
+        match outcome {
+            Outcome::Succeeded => return Ok(()),
+            GIVEN_UP => self.report_remaining_access(change),
+            Outcome::Retry { reason, .. } => {
+                // An attempt that has progressed is repeated without a wait, and would send the same requests.
+                self.has_progressed = false;
+                // This adds the Retry-After of a status that the operator has named.
+                if let retry @ Outcome::Retry { .. } = self.peer.retry_if_configured(Outcome::failed(reason)) {
+                    return Err(retry);
+                }
+            }
+            _ => {}
+        }
+        Err(outcome)
+    }
+
+    fn report_remaining_access(&self, change: &Change<'_>) {
+        let reason = change.tried.refusals_of(&[Purpose::Revoke]).find_map(|(_, reply)| match reply.outcome {
+            Outcome::Failed { reason } | Outcome::Retry { reason, .. } => Some(reason),
+            _ => None,
+        });
+        if let Some(Reason::Code(status)) = reason {
+            set_last_code(Some(status));
+        }
+        tracing::warn!(
+            destination = %self.destination.id,
+            kind = change.desired.subject.kind(),
+            subject = %change.desired.subject.id(),
+            refusal = reason.map(tracing::field::display),
+            "a destination has refused or ignored each request to take access away; `deliveries summary` names the users"
+        );
+    }
+
+    pub(super) fn known(&mut self, change: &Change<'_>) -> &mut Known {
+        &mut self.links[change.link].known
+    }
+
+    pub(super) const fn is_retry(&self) -> bool {
+        self.lease.attempt > 1
+    }
+
+    pub(super) fn declares_patch(&self) -> bool {
+        self.declared_patch == Some(Some(true))
+    }
+
+    /// Whether the operator lets a name alone link an account that the destination has already.
+    pub(super) fn links_by_name(&self) -> bool {
+        self.settings.linking_by_name.contains(&self.destination.id)
     }
 
     /// The outcome for a delivery that waits for another one of the destination. It is soon looked at again, and later
     /// more and more seldom.
     pub(super) fn defer(&self, why: &'static ErrorKind) -> Outcome {
         let (min, max) = DEFERRAL_DELAY_BOUNDS;
-        Outcome::Deferred { reason: Reason::declared(why), wait: (self.age / 4).clamp(min, max) }
+        Outcome::Deferred { reason: Reason::declared(why), wait: (self.lease.age / 4).clamp(min, max) }
     }
 
     /// Whether a delivery to this destination about one of `subjects` is being sent or will be.
@@ -386,13 +320,6 @@ impl<'a> Provisioner<'a> {
 
 pub(super) fn read_error_outcome(error: QueueError) -> Outcome {
     crate::queue::defer_after_read_error("the account or group", None, &error)
-}
-
-pub(super) fn ensure_success(response: &ScimResponse) -> StepResult<()> {
-    match response.outcome() {
-        Outcome::Succeeded => Ok(()),
-        outcome => Err(outcome),
-    }
 }
 
 pub(super) fn is_gone(response: &ScimResponse) -> bool {

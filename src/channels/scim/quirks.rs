@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::subject::Subject;
 use crate::identity::directory::ids::DestinationId;
 use crate::model::mutex::IgnorePoison;
 
@@ -14,7 +13,7 @@ use crate::model::mutex::IgnorePoison;
 const QUIRK_RETENTION: Duration = Duration::from_secs(600);
 
 /// The deviations of one destination.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub(super) struct DestinationQuirks {
     /// It cannot search by `externalId`.
     pub(super) ignores_external_ids: bool,
@@ -24,54 +23,12 @@ pub(super) struct DestinationQuirks {
     pub(super) lacks_member_search: bool,
     /// It refuses a request for a list that offers to use cursors.
     pub(super) refuses_cursors: bool,
-    /// Whether it takes a PATCH of a user, if PUT is stored as its method.
+    /// Whether a user takes PATCH, after the destination has refused one method and taken the other.
     pub(super) patches_users: Option<bool>,
-    /// The most members that one request adds.
-    pub(super) max_additions: usize,
-    /// The most members that one request removes.
-    pub(super) max_removals: usize,
-    /// The latest group whose attempt was interrupted at a refused member. The group's next attempt sends single
-    /// members, even if other members have to change by then. Another interrupted group takes its place, and it expires
-    /// with the other quirks. Then the group begins with large requests again.
-    pub(super) interrupted_group: Option<Subject>,
     /// Whether it declares support for PATCH, if it says. `None` until it has been asked.
     pub(super) declared_patch: Option<Option<bool>>,
     /// It takes no PATCH of a group.
     pub(super) refuses_group_patch: bool,
-    /// It has refused a PATCH of attributes, and has taken a PUT instead.
-    pub(super) has_needed_put: bool,
-}
-
-impl DestinationQuirks {
-    /// Call it when a PUT has worked right after the refusal of PATCH. A refusal alone may come from an outage.
-    pub(super) fn prefer_put_for_groups(&mut self) {
-        self.refuses_group_patch = true;
-    }
-
-    /// Forgets which changes of members were refused.
-    pub(super) fn reset_member_limits(&mut self) {
-        let Self { max_additions, max_removals, .. } = Self::default();
-        *self = Self { max_additions, max_removals, ..*self };
-    }
-}
-
-impl Default for DestinationQuirks {
-    /// No receiver with a documented limit for all requests allows less than 100 members, except Microsoft Entra ID.
-    fn default() -> Self {
-        Self {
-            ignores_external_ids: false,
-            confirms_without_json: false,
-            lacks_member_search: false,
-            refuses_cursors: false,
-            patches_users: None,
-            max_additions: 100,
-            max_removals: 100,
-            interrupted_group: None,
-            declared_patch: None,
-            refuses_group_patch: false,
-            has_needed_put: false,
-        }
-    }
 }
 
 #[derive(Debug)]
@@ -126,7 +83,7 @@ mod tests {
         cache.update(destination, |quirks| quirks.patches_users = Some(false));
 
         advance(Duration::from_secs(599)).await;
-        cache.update(destination, DestinationQuirks::reset_member_limits);
+        cache.update(destination, |quirks| quirks.refuses_group_patch = true);
         assert_eq!(cache.get(destination).patches_users, Some(false));
 
         advance(Duration::from_secs(1)).await;

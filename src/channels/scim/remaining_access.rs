@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 use super::content::{ACTIVE_ATTRIBUTE, digest_of};
 use crate::channels::origin::host_directory_mark;
-use crate::model::error_kinds::{ACCESS_REMAINS, AtFault, EARLIER_EVENT, KindRow, UNCONFIRMED_DELETION};
+use crate::model::error_kinds::{ACCESS_REMAINS, AtFault, EARLIER_EVENT, KindRow, UNCONFIRMED_DELETION, UNPROVEN_LINK};
 use crate::model::sqlstate::has_code;
 use crate::queue::sql::attempt_field;
 
@@ -114,10 +114,14 @@ pub(crate) async fn find_access_holders(
         let holder = |is_suspicion, member| AccessHolder { is_suspicion, change: index, member };
         holders.extend(link.leavers.iter().map(|id| holder(false, Some(id.clone()))));
 
+        // A group whose link is in doubt cannot be read, and a restore may have brought former members back.
+        let has_unknown_members = change.is_group && change.error.as_deref() == Some(UNPROVEN_LINK.name());
+        let is_unjudged = link.may_exist && change.is_unread && !compared.contains(&index);
+
         // The deletion of a resource without a link leaves no note.
         if link.is_revoked || (link.remote_id.is_none() && change.is_about_access) {
             holders.insert(holder(false, None));
-        } else if !has_links || (link.may_exist && change.is_unread && !compared.contains(&index)) {
+        } else if !has_links || has_unknown_members || is_unjudged {
             holders.insert(holder(true, None));
         }
     }

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
 use super::content::quote_filter_value;
 
 /// Remote ids, sorted and without duplicates. A clone shares them.
@@ -14,18 +16,10 @@ pub(super) struct RemoteIds(
 
 /// No id has a control character.
 const SEPARATOR: char = '\n';
-/// The minimum size of each chunk but the last.
-const CHUNK_BYTES: usize = 256 * 1024;
 
 impl RemoteIds {
     pub(super) fn iter(&self) -> impl Iterator<Item = &str> {
-        self.after("")
-    }
-
-    /// The ids behind `last`.
-    pub(super) fn after(&self, last: &str) -> impl Iterator<Item = &str> {
-        let from = lower_bound(&self.0, last);
-        self.0[from..].split_terminator(SEPARATOR).filter(move |id| *id != last)
+        self.0.split_terminator(SEPARATOR)
     }
 
     pub(super) fn contains(&self, id: &str) -> bool {
@@ -56,7 +50,20 @@ impl RemoteIds {
     }
 
     pub(super) fn without(&self, others: &Self) -> Self {
-        if others.is_empty() { self.clone() } else { self.filter(|id| !others.contains(id)) }
+        if others.is_empty() || self.is_empty() {
+            return self.clone();
+        }
+        if self == others {
+            return Self::default();
+        }
+
+        // One walk through both, because the planner compares large groups before each request.
+        let mut others = others.iter().peekable();
+        let kept = self.iter().filter(|id| {
+            while others.next_if(|other| other < id).is_some() {}
+            others.peek() != Some(id)
+        });
+        Self(Arc::new(kept.flat_map(|id| [id, "\n"]).collect()))
     }
 
     /// The ids for which `keeps` is true.
@@ -82,23 +89,6 @@ impl RemoteIds {
             separator = ",";
         }
         text.push_str(if self.is_empty() { "[]" } else { "]" });
-    }
-
-    /// The [lines](Self::lines) in chunks. There is at least one chunk.
-    pub(super) fn chunks(&self) -> impl Iterator<Item = &str> {
-        let mut rest = Some(self.0.as_str());
-        std::iter::from_fn(move || {
-            let text = rest.take()?;
-            let end = text
-                .as_bytes()
-                .iter()
-                .skip(CHUNK_BYTES)
-                .position(|byte| *byte == b'\n')
-                .map(|after| CHUNK_BYTES + after);
-            let (part, others) = text.split_at(end.map_or(text.len(), |end| end + 1));
-            rest = (!others.is_empty()).then_some(others);
-            Some(part.strip_suffix(SEPARATOR).unwrap_or_default())
-        })
     }
 }
 
@@ -146,6 +136,18 @@ impl<'a> FromIterator<&'a str> for RemoteIds {
     }
 }
 
+impl Serialize for RemoteIds {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.iter())
+    }
+}
+
+impl<'de> Deserialize<'de> for RemoteIds {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Ok(Vec::<String>::deserialize(deserializer)?.iter().map(String::as_str).collect())
+    }
+}
+
 impl fmt::Debug for RemoteIds {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_set().entries(self.iter()).finish()
@@ -172,7 +174,6 @@ mod tests {
             prop_assert!(ids.without(&some.split(' ').collect()).iter().eq(others));
             for id in some.split(' ') {
                 prop_assert_eq!(ids.contains(id), set.contains(id));
-                prop_assert!(ids.after(id).eq(set.iter().copied().filter(|other| *other > id)));
             }
         }
     }
@@ -190,9 +191,6 @@ mod tests {
             (r#"[{"value":"a"},{"value":"d\"e"}]"#.into(), "[]".into())
         );
         assert_eq!((ids.has_more_than(1), ids.has_more_than(2)), (true, false));
-        assert!(ids.chunks().eq(["a\nd\"e"]) && RemoteIds::default().chunks().eq([""]));
-        let many: RemoteIds = (0..50_000).map(|id| format!("{id:020}\n")).collect::<String>().into();
-        assert_eq!(many.chunks().count(), 5);
-        assert!(many.chunks().flat_map(|part| part.split('\n')).eq(many.iter()));
+        assert_eq!((ids.lines(), RemoteIds::default().lines()), ("a\nd\"e", ""));
     }
 }

@@ -6,9 +6,10 @@ use percent_encoding::percent_decode_str;
 use postrider_actors::{Outcome, Reason, ReplyCode};
 
 use super::body::{BodyError, BodyReader, BodySelection, ParsedBody, validate_identifier};
-use super::remote_ids::RemoteIds;
-use crate::outbound::header::{CONTENT_ENCODING, ETAG, HeaderMap, LOCATION};
+use crate::outbound::header::{CONTENT_ENCODING, CONTENT_TYPE, ETAG, HeaderMap, LOCATION};
 use crate::outbound::{Reply, classify};
+
+pub(super) const MEDIA_TYPE: &str = "application/scim+json";
 
 /// The maximum size of a body. A group with 100,000 members has some 20 million.
 const MAX_BODY_BYTES: usize = 64 * 1024 * 1024;
@@ -26,6 +27,7 @@ pub(super) struct ScimResponse {
     pub(super) retry_after: Option<Duration>,
     etag: Option<String>,
     location: Option<String>,
+    has_scim_media_type: bool,
     /// Most requests succeed whatever it says.
     pub(super) body: Result<ParsedBody, BodyError>,
 }
@@ -40,7 +42,9 @@ impl ScimResponse {
             |headers: &HeaderMap, name| headers.get(name).and_then(|value| validate_identifier(value.to_str().ok()?));
         let etag = header(reply.headers(), ETAG);
         let location = header(reply.headers(), LOCATION);
-        Self { status, retry_after, etag, location, body: read_body(reply, keep).await }
+        let has_scim_media_type =
+            header(reply.headers(), CONTENT_TYPE).is_some_and(|kind| kind.starts_with(MEDIA_TYPE));
+        Self { status, retry_after, etag, location, has_scim_media_type, body: read_body(reply, keep).await }
     }
 
     pub(super) const fn status(&self) -> u16 {
@@ -58,10 +62,14 @@ impl ScimResponse {
         body.resource.id.as_ref().is_some_and(|theirs| theirs.eq_ignore_ascii_case(id)).then_some(body)
     }
 
-    /// The members of the group with this id. An empty list proves nothing, because some destinations never show
-    /// members.
-    pub(super) fn shown_members(&self, id: &str) -> Option<RemoteIds> {
-        self.resource_with_id(id).filter(|body| !body.members.is_empty()).map(|body| body.members.clone().into())
+    /// Whether the body is SCIM by its media type or its schema, which no proxy's error page is.
+    pub(super) fn is_scim_error(&self) -> bool {
+        self.body.as_ref().is_ok_and(|body| body.is_error || self.has_scim_media_type)
+    }
+
+    /// An error of the server, or of a proxy before it, does not say whether the change was made.
+    pub(super) const fn is_conclusive(&self) -> bool {
+        self.status() < 500 || self.status() == 501
     }
 
     /// Whether this is a success without any sign of SCIM.

@@ -127,8 +127,6 @@ pub(super) struct ResolvedMembers {
     pub(super) missing: Vec<Uuid>,
     /// The remote ids of those that count as missing because their link is in doubt. No request names them.
     pub(super) unproven: RemoteIds,
-    /// Whether one of them is about to be sent again, which may show that the destination has lost it.
-    pub(super) are_doubted: bool,
 }
 
 /// An account whose link is [in doubt](super::shared_ids) counts as missing, unless `group` is known to have its id
@@ -162,7 +160,6 @@ macro_rules! select_user_links_sql {
         "select count(*) as count,
                 coalesce(string_agg(uuid_send(l.subject), ''), '') as subjects,
                 coalesce(string_agg(l.remote_id, E'\\n'), '') as remote_ids,
-                coalesce(array_agg(l.subject) filter (where cardinality(l.doubted_attributes) > 0), '{}') as dirty,
                 coalesce(array_agg(l.subject) filter (where 'id' = any (l.doubted_attributes)), '{}') as in_doubt"
     };
 }
@@ -238,8 +235,6 @@ struct UserLinks<'a> {
     subjects: &'a [u8],
     /// One line for each account, in the same order.
     remote_ids: &'a str,
-    /// The accounts whose links have any dirty mark.
-    dirty: Vec<Uuid>,
     in_doubt: Vec<Uuid>,
 }
 
@@ -275,7 +270,6 @@ impl UserLinks<'_> {
             there: there.into_iter().collect(),
             missing: missing.map(|(account, _)| account.0).collect(),
             unproven: unproven.into_iter().collect(),
-            are_doubted: self.dirty.iter().any(|account| !in_doubt.contains(account) && position_of(account).is_some()),
         }
     }
 }
@@ -289,7 +283,7 @@ mod tests {
         let ids = |numbers: &[u128]| numbers.iter().copied().map(Uuid::from_u128).collect::<Vec<_>>();
         let subjects: Vec<u8> = ids(&[9, 6, 5, 4, 3, 2, 1, 8, 10]).iter().flat_map(|id| *id.as_bytes()).collect();
         let remote_ids = "a\nknown\nunproven\nb\nb\nc\na\nother\nother";
-        let mut links = UserLinks { subjects: &subjects, remote_ids, dirty: ids(&[5, 6, 8]), in_doubt: ids(&[5, 6]) };
+        let links = UserLinks { subjects: &subjects, remote_ids, in_doubt: ids(&[5, 6]) };
         let members: Vec<AccountId> = ids(&[1, 2, 3, 4, 5, 6, 7]).into_iter().map(AccountId).collect();
 
         let resolved = links.resolve(&members, &ids(&[6]));
@@ -297,9 +291,5 @@ mod tests {
         assert_eq!(resolved.shared.lines(), "a\nb");
         assert_eq!(resolved.missing, ids(&[5, 7]));
         assert_eq!(resolved.unproven.lines(), "unproven");
-        assert!(!resolved.are_doubted);
-
-        links.dirty.extend(ids(&[2]));
-        assert!(links.resolve(&members, &[]).are_doubted);
     }
 }

@@ -79,7 +79,7 @@ pub async fn synchronise(
     destination: DestinationId,
     progress: &mut (dyn FnMut(Synchronised) + Send),
 ) -> Result<Synchronised, SynchroniseError> {
-    let nothing = Known { left_alone: &HashSet::new(), gone: &HashSet::new() };
+    let nothing = Compared { left_alone: &HashSet::new(), gone: &HashSet::new() };
     synchronise_except(connection, recorder, directory, destination, nothing, progress).await
 }
 
@@ -107,7 +107,7 @@ pub async fn resend(
 
 /// The findings of a comparison that the links do not show.
 #[derive(Clone, Copy)]
-pub(super) struct Known<'a> {
+pub(super) struct Compared<'a> {
     /// The subjects that need no delivery.
     pub(super) left_alone: &'a HashSet<Uuid>,
     /// The removed subjects that the destination does not have either.
@@ -145,7 +145,7 @@ pub(super) async fn synchronise_except(
     recorder: &Recorder,
     directory: &dyn ProvisioningDirectory,
     destination: DestinationId,
-    known: Known<'_>,
+    compared: Compared<'_>,
     progress: &mut (dyn FnMut(Synchronised) + Send),
 ) -> Result<Synchronised, SynchroniseError> {
     super::check_row_security(connection).await?;
@@ -153,7 +153,7 @@ pub(super) async fn synchronise_except(
     let older_ids = unfinished_ids_of_owner(connection, &channel, &destination.to_string()).await?;
 
     // A subject with an unfinished delivery may have changed since the comparison.
-    let mut verdicts: HashMap<Uuid, Verdict> = known.left_alone.iter().map(|id| (*id, Verdict::InSync)).collect();
+    let mut verdicts: HashMap<Uuid, Verdict> = compared.left_alone.iter().map(|id| (*id, Verdict::InSync)).collect();
     if !verdicts.is_empty() {
         for older in OlderDelivery::read(connection, &older_ids).await? {
             verdicts.remove(&older.subject);
@@ -192,7 +192,7 @@ pub(super) async fn synchronise_except(
     let is_replaced = |older: &OlderDelivery| match verdicts.get(&older.subject) {
         Some(Verdict::InSync) => true,
         Some(Verdict::Recorded) => !older.has_failed,
-        _ => known.gone.contains(&older.subject),
+        _ => compared.gone.contains(&older.subject),
     };
     let older = OlderDelivery::read(connection, &older_ids).await?;
     let replaced: Vec<Uuid> = older.into_iter().filter(is_replaced).map(|older| older.id).collect();

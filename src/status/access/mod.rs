@@ -13,7 +13,7 @@ use self::names::Names;
 use crate::channels::receiver_names;
 use crate::channels::scim::remaining_access::{AccessHolder, OverdueChange, find_access_holders};
 use crate::model::diagnosis::{AttemptError, DeliverySituation};
-use crate::model::error_kinds::{ACCESS_REMAINS, KindTrait, UNCONFIRMED_DELETION};
+use crate::model::error_kinds::{ACCESS_REMAINS, KindTrait, UNCONFIRMED_DELETION, UNPROVEN_LINK};
 use crate::model::names::SCIM;
 use crate::queue::{Counted, Problem, ProblemState};
 
@@ -211,6 +211,9 @@ fn next_step(holder: &AccessHolder, change: &OverdueChange) -> &'static str {
         }
         _ if error == Some(UNCONFIRMED_DELETION.name()) => {
             "Delete the user or group at the destination if it is there, and then cancel the delivery."
+        }
+        _ if error == Some(UNPROVEN_LINK.name()) => {
+            "Check at the destination who has access, and then repair the link as the error describes."
         }
         _ => {
             "Retry the delivery, which sends the current state. If it fails again, end the access at the destination \

@@ -253,9 +253,17 @@ impl ScimFixture {
 
     /// Ends the time that a destination's reads get to catch up with a revocation.
     async fn skip_waits_for_evidence(&self) {
-        let make_due = "update postrider.deliveries set due_at = now(), ready_at = now()
-                         where status = 'pending' and last_error = 'waiting_for_evidence' and claim_token is null
-                           and due_at > now()";
+        let make_due = "
+            with due as (
+                update postrider.deliveries set due_at = now(), ready_at = now()
+                 where status = 'pending' and last_error = 'waiting_for_evidence' and claim_token is null and due_at > now()
+             returning owner::uuid, subject::uuid),
+            links as (
+                update postrider_identity.scim_links
+                   set revocation = revocation || jsonb_build_object('accepted_at', (revocation -> 'accepted_at')::bigint - 65)
+                 where (destination_id, subject) in (table due))
+            update postrider_identity.scim_creations set sent_at = sent_at - interval '65 s'
+             where (destination_id, subject) in (table due)";
         sqlx::query(make_due).execute(self.pool()).await.unwrap();
     }
 

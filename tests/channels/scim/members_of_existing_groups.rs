@@ -21,14 +21,15 @@ const RENAME: &str = "update postrider_identity.accounts set handle = 'ida' wher
 const DISABLE: &str = "update postrider_identity.accounts set state = 'disabled' where id = $1";
 const ENABLE: &str = "update postrider_identity.accounts set state = 'active' where id = $1";
 
-/// The destination has the accounts `m1` to `mN`. The group there lacks the first account, and the host's group lacks the last.
+/// The destination has the accounts `m1` to `mN`. The group there has our `externalId`. It lacks the first account,
+/// and the host's group lacks the last.
 async fn with_existing_group(profile: Profile, size: usize) -> (Imitated, Vec<String>) {
     let site = Imitated::new(profile).await;
     let names: Vec<String> = (1..=size).map(|n| format!("m{n:04}")).collect();
     names.iter().for_each(|name| site.mock.add_user(name));
     let members: Value = names[1..].iter().map(|name| json!({ "value": name })).collect();
-    site.mock.put("Groups", &json!({ "displayName": "Staff", "members": members }));
     let staff = site.world.group("Staff").await;
+    site.mock.put("Groups", &json!({ "displayName": "Staff", "externalId": staff.to_string(), "members": members }));
     sqlx::query(
         "with created as (
              insert into postrider_identity.accounts (id, handle) select gen_random_uuid(), unnest($3::text[]) returning id, handle),
@@ -60,8 +61,8 @@ async fn an_adopted_group_loses_those_who_do_not_belong_at_any_size() {
 #[tokio::test]
 async fn the_reading_of_an_adopted_groups_members_goes_on_where_an_attempt_has_ended() {
     let (site, members) = with_existing_group(AWS, 230).await;
-    // Four searches and a creation; PATCH is asked for; the group, a page and the check of the filter; two pages.
-    site.front.fault(10, Lost::Answer);
+    // Two searches; the group, a page and the check of the filter; two pages.
+    site.front.fault(6, Lost::Answer);
     site.world.deliver().await;
     assert_eq!(site.mock.members("Staff"), members);
     let requests = site.front.requests();
@@ -107,7 +108,7 @@ async fn a_user_who_is_enabled_again_gets_her_groups() {
         site.front.requests();
         world.change(ada, RENAME).await;
         world.settled().await;
-        assert_eq!(site.front.lines().len(), 1, "other changes do not touch her groups");
+        assert!(site.front.lines().iter().all(|line| line.contains("Users")), "other changes do not touch her groups");
         subsystem.shut_down().await;
     }
 }
@@ -173,11 +174,11 @@ async fn a_restored_user_gets_her_groups_with_her_old_id_and_after_a_lost_answer
         let (site, ada) = without_ada(repeats_ids).await;
         site.world.change(ada, RENAME).await;
         if loses_answer {
-            // The PATCH takes three requests, and the reading of her id one. The search follows, and then the creation.
-            site.front.fault(5, Lost::Answer);
+            // A read and the PATCH take three requests each, and the next read one. The search follows, and then the creation.
+            site.front.fault(8, Lost::Answer);
         }
         site.world.deliver().await;
-        assert_eq!(site.front.requests()[5].method, "POST");
+        assert_eq!(site.front.requests()[8].method, "POST");
         assert_eq!(site.mock.members("Staff"), ["ben", "ida"], "{repeats_ids}, {loses_answer}");
         assert_eq!(site.world.sync(site.destination).await.recorded, 0);
     }

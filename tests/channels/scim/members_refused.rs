@@ -14,7 +14,8 @@ use crate::scim::profiles::ENTRA_ID;
 
 const NOT_FOUND: &str = "404 Not Found";
 /// Members can only be added and removed, and the removal of a user who is no member is not found.
-const STRICT: Profile = Profile { no_member: NOT_FOUND, no_user: NOT_FOUND, sets_members: false, ..PLAIN };
+const STRICT: Profile =
+    Profile { gives_uuids: true, no_member: NOT_FOUND, no_user: NOT_FOUND, sets_members: false, ..PLAIN };
 
 const RENAME: &str = "update postrider_identity.accounts set handle = handle || '2' where id = $1";
 
@@ -197,7 +198,7 @@ async fn batches_return_if_a_member_was_accepted_between_the_refusal_and_the_rat
 
     let size = |request: Request| request.body["Operations"].as_array().unwrap().len();
     let sizes: Vec<_> = site.front.requests().into_iter().filter(removes_member).map(size).collect();
-    assert_eq!(sizes, [6, 6, 1, 1, 1, 1, 4]);
+    assert_eq!(sizes, [6, 6, 1, 1, 1, 4, 4]);
     assert_eq!(site.mock.members("Staff"), ["ada", "ben"]);
 }
 
@@ -329,14 +330,14 @@ async fn a_new_member_who_is_not_found_only_for_a_moment_joins_the_group() {
 
 #[tokio::test]
 #[ignore = "slow: make test-long"]
-async fn a_user_who_cannot_be_read_ends_the_attempt_only_if_the_destination_asks_for_a_pause() {
-    for (head, goes_on) in [("502 Bad Gateway", true), ("403 Forbidden\r\nretry-after: 1", false)] {
+async fn a_joiner_who_cannot_be_read_holds_up_no_other() {
+    for head in ["502 Bad Gateway", "403 Forbidden\r\nretry-after: 1"] {
         let (site, _) = with_unreadable_joiner(STRICT, head).await;
         site.world.deliver().await;
         let requests = site.front.requests();
         let read = requests.iter().position(|request| request.target.starts_with("/v2/Users/")).unwrap();
-        let adds_zoe = requests[read + 1].body["Operations"][0]["value"] == site.users(&["zoe"]);
-        assert_eq!((adds_zoe, site.mock.members("Staff").len()), (goes_on, 4), "{head}");
+        let adds_zoe = |request: &Request| request.body["Operations"][0]["value"] == site.users(&["zoe"]);
+        assert_eq!((requests[..read].iter().any(adds_zoe), site.mock.members("Staff").len()), (true, 4), "{head}");
     }
 }
 
@@ -381,8 +382,10 @@ async fn a_group_is_renamed_by_patch_where_put_was_stored_unless_that_is_refused
 }
 
 #[tokio::test]
-async fn a_destination_that_needs_put_is_probed_for_patch_only_once() {
-    for head in ["400 Bad Request", NOT_FOUND, "405 Method Not Allowed", "422 Unprocessable"] {
+async fn a_destination_that_needs_put_gets_patch_again_only_if_it_knows_the_method() {
+    for (head, is_about_method) in
+        [("400 Bad Request", false), (NOT_FOUND, true), ("405 Method Not Allowed", true), ("422 Unprocessable", false)]
+    {
         let site = refusing(PLAIN, |request| request.method == "PATCH", head, "").await;
         let (world, ada) = (&site.world, site.world.account("ada").await);
         world.database.execute("update postrider_identity.scim_destinations set patches = false").await;
@@ -393,18 +396,19 @@ async fn a_destination_that_needs_put_is_probed_for_patch_only_once() {
             world.change(ada, RENAME).await;
         }
         world.settled().await;
-        assert_eq!(site.front.lines(), ["PUT /v2/Users/1"], "{head}");
+        let patches = site.front.requests().into_iter().filter(|request| request.method == "PATCH").count();
+        assert_eq!(patches, usize::from(!is_about_method), "{head}");
         assert_ne!(site.mock.named("ada22"), Value::Null);
         subsystem.shut_down().await;
     }
 }
 
 #[tokio::test]
-async fn a_put_that_names_a_lost_user_fails_with_its_own_refusal_where_patch_is_not_implemented() {
+async fn a_lost_joiner_is_restored_where_patch_is_not_implemented() {
     let site = refusing(PLAIN, |request| request.method == "PATCH", "501 Not Implemented", "").await;
     let (([_, _, eve], staff), world) = (site.staff().await, &site.world);
     delete(&site, "Users", "eve");
     world.join(staff, eve).await;
     world.deliver().await;
-    assert_eq!(failures(&site).await, ["failed 400"]);
+    assert_eq!((failures(&site).await, site.mock.everything()), (vec![], world.everything().await));
 }

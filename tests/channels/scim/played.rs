@@ -62,12 +62,12 @@ impl Played {
         *self.answers.lock().unwrap() = owned(answers);
     }
 
-    /// Links ada to the resource `id` of the destination, as if it had received other content before. `patches` says
+    /// Links ada to the resource `id` of the destination, as if it had received other content long ago. `patches` says
     /// whether the destination takes PATCH.
     pub async fn linked(self, id: &str, etag: Option<&str>, patches: bool) -> Self {
         sqlx::query(
-            "insert into postrider_identity.scim_links (destination_id, subject, kind, remote_id, etag, content)
-             values ($1, $2, 'user', $3, $4, '{\"userName\": \"another\", \"title\": \"gone\"}')",
+            "insert into postrider_identity.scim_links (destination_id, subject, kind, remote_id, etag, content, revocation)
+             values ($1, $2, 'user', $3, $4, '{\"userName\": \"another\", \"title\": \"gone\"}', '{\"accepted_at\": 1}')",
         )
         .bind(self.destination)
         .bind(self.ada)

@@ -179,9 +179,9 @@ async fn an_update_repairs_remote_deletions_and_changes() {
     let patch = json!({ "schemas": ["urn:ietf:params:scim:api:messages:2.0:PatchOp"], "Operations": operations });
     assert!(server.ask("PATCH", &format!("/Users/{}", id("bob").await), &patch).await.0 < 300);
     for (account, expected) in [
-        // Whether it takes PATCH; the change with the proof of its 404; a read, the search and the creation.
-        (ada, vec!["GET", "PATCH", "GET", "PATCH", "GET", "GET", "POST"]),
-        (bob, vec!["PATCH", "GET", "PATCH"]), // 412
+        // Whether it takes PATCH; a read and the change, each with a probe; a read, the search and the creation.
+        (ada, vec!["GET", "GET", "GET", "PATCH", "GET", "GET", "GET", "POST"]),
+        (bob, vec!["GET", "PATCH", "GET", "PATCH"]), // 412
     ] {
         site.front.requests();
         world.change(account, RENAME).await;

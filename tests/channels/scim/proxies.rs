@@ -69,7 +69,7 @@ async fn leavers_lose_access_and_nothing_is_created_again_whenever_the_restart_e
 #[tokio::test]
 async fn a_change_or_deletion_is_retried_until_the_destination_itself_answers() {
     let unlinked = Played::new(&[("", NOT_FOUND, "")]).await;
-    let linked = Played::new(&[("", NOT_FOUND, "")]).await.linked("7", None, true).await;
+    let linked = Played::new(&[("", NOT_FOUND, "")]).await.linked("u7", None, true).await;
     for played in [&unlinked, &linked] {
         assert!(is_retried_with_404(played.attempt().await));
         played.world.purge(played.ada).await;
@@ -90,7 +90,7 @@ async fn a_probe_that_the_destination_fails_leads_to_the_next() {
         ("GET /v2/ServiceProviderConfig", "200 OK", "{}"),
         ("", NOT_FOUND, ""),
     ];
-    let played = Played::new(&answers).await.linked("7", None, true).await;
+    let played = Played::new(&answers).await.linked("u7", None, true).await;
     played.world.purge(played.ada).await;
     assert_eq!(played.attempt().await, Outcome::Succeeded);
 }
@@ -98,7 +98,7 @@ async fn a_probe_that_the_destination_fails_leads_to_the_next() {
 #[tokio::test]
 async fn a_deletion_proves_only_once_that_the_resource_is_gone() {
     let answers = [("GET /v2/Users?count=1", "200 OK", "{}"), ("", NOT_FOUND, "")];
-    let played = Played::new(&answers).await.linked("7", None, true).await;
+    let played = Played::new(&answers).await.linked("u7", None, true).await;
     played.world.purge(played.ada).await;
     assert_eq!(played.attempt().await, Outcome::Succeeded);
     let lines = played.front.lines();
@@ -108,7 +108,7 @@ async fn a_deletion_proves_only_once_that_the_resource_is_gone() {
 #[tokio::test]
 async fn a_slow_destination_gets_time_to_prove_that_a_resource_is_gone() {
     let answers = [("GET /v2/Users?count=1", "200 OK", "{}"), ("", NOT_FOUND, "")];
-    let played = Played::new(&answers).await.linked("7", None, true).await;
+    let played = Played::new(&answers).await.linked("u7", None, true).await;
     played.world.database.execute("delete from postrider.deliveries; delete from postrider.delivery_orderings").await;
     played.world.purge(played.ada).await;
     played.front.takes(Duration::from_millis(900));
@@ -121,7 +121,7 @@ async fn a_slow_destination_gets_time_to_prove_that_a_resource_is_gone() {
 #[tokio::test]
 async fn only_the_first_resource_of_a_destination_is_created_without_proof() {
     let answers = [("POST", "201 Created", r#"{"id":"8"}"#), ("", NOT_FOUND, "")];
-    let played = Played::new(&answers).await.linked("7", None, true).await;
+    let played = Played::new(&answers).await.linked("u7", None, true).await;
     let ben = postrider::channels::scim::Subject::User(played.world.account("ben").await);
     assert!(is_retried_with_404(played.attempt_about(ben).await));
 

@@ -11,7 +11,7 @@ use support::outbound::{Row, header_lines, rows};
 async fn outcome(played: &Played, row: &Row) -> Outcome {
     let lines = header_lines(row).into_iter().map(|line| format!("\r\n{line}")).collect::<String>();
     let answer: &'static str = format!("{} Whatever{lines}", row["status"]).leak();
-    let answers = [("GET /v2/Users?", "200 OK", NOTHING_FOUND), ("", answer, r#"{"id":"1"}"#)];
+    let answers = [("GET /v2/Users?", "200 OK", NOTHING_FOUND), ("", answer, r#"{"id":"u7"}"#)];
     played.answer(&answers);
     played.attempt().await
 }
@@ -22,8 +22,8 @@ async fn every_scim_http_vector_has_its_expected_outcome() {
         rows("http_outcomes.csv").into_iter().filter(|row| row["channel"].starts_with("scim")).collect();
     assert!(rows.len() >= 15, "{}", rows.len());
     let new = Played::new(&[]).await;
-    let linked = Played::new(&[]).await.linked("7", None, true).await;
-    let purged = Played::new(&[]).await.linked("7", None, true).await;
+    let linked = Played::new(&[]).await.linked("u7", None, true).await;
+    let purged = Played::new(&[]).await.linked("u7", None, true).await;
     purged.world.purge(purged.ada).await;
     let mut wrong = Vec::new();
     for row in rows {

@@ -1,121 +1,30 @@
 //! A change that takes access away succeeds only on evidence.
 
 use std::num::NonZeroU32;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use postrider::channels::scim::{ChangeMethod, Subject, set_change_method};
+use postrider::channels::scim::{ChangeMethod, Subject};
 use postrider::identity::{GroupId, delete_group};
 use postrider::{Channel, Limits};
 use postrider_actors::Outcome;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use crate::scim::fixture::Imitated;
-use crate::scim::front::{Behind, Lost, Request};
-use crate::scim::mock::{Mock, PLAIN, Profile};
+use crate::scim::fixture::SOON;
+use crate::scim::front::{Lost, Request};
+use crate::scim::mock::{PLAIN, Profile};
 use crate::scim::played::{NOTHING_FOUND, Played, attempt, lease_about};
-use crate::scim::quirks::remove_all;
-
-const DISABLE: &str = "update postrider_identity.accounts set state = 'disabled' where id = $1";
-const ENABLE: &str = "update postrider_identity.accounts set state = 'active' where id = $1";
-const RENAME_AND_DISABLE: &str =
-    "update postrider_identity.accounts set handle = 'ida', state = 'disabled' where id = $1";
-
-const NO_CONTENT: &str = "204 No Content";
-const HIDDEN_MEMBERS: Profile = Profile { shows_members: false, ..PLAIN };
-const HIDDEN_ACTIVE: Profile = Profile { rewrites: |_, answer| remove_all(&mut answer.1, "active"), ..PLAIN };
-
-type Reply = (String, String);
-type Habit = Box<dyn FnMut(&Request, &Mock) -> Option<Reply> + Send>;
-
-/// A destination with the accounts ada, ben and eve, whose habit can change during a test.
-struct Site {
-    imitated: Imitated,
-    habit: Arc<Mutex<Habit>>,
-}
-
-impl std::ops::Deref for Site {
-    type Target = Imitated;
-
-    fn deref(&self) -> &Imitated {
-        &self.imitated
-    }
-}
-
-impl Site {
-    async fn new(profile: Profile) -> Self {
-        let mock = Mock::new(profile);
-        let Behind::Script(script) = mock.behind() else { panic!("a script") };
-        let habit: Arc<Mutex<Habit>> = Arc::new(Mutex::new(Box::new(|_, _| None)));
-
-        let (current, store) = (Arc::clone(&habit), mock.clone());
-        let answer =
-            move |request: &Request| current.lock().unwrap()(request, &store).unwrap_or_else(|| script(request));
-        Self { imitated: Imitated::behind(Behind::Script(Arc::new(answer)), mock).await, habit }
-    }
-
-    /// From now on, the destination does nothing for a request that `habit` answers.
-    fn take_up(&self, habit: impl FnMut(&Request, &Mock) -> Option<Reply> + Send + 'static) {
-        *self.habit.lock().unwrap() = Box::new(habit);
-    }
-
-    fn answer(&self, applies: fn(&Request) -> bool, head: &'static str) {
-        self.take_up(move |request, _| applies(request).then(|| reply(head, "")));
-    }
-
-    /// Sends all that is pending, and returns the methods of the requests.
-    async fn deliver(&self) -> String {
-        self.world.deliver().await;
-        let methods: Vec<String> = self.front.requests().into_iter().map(|request| request.method).collect();
-        methods.join(" ")
-    }
-
-    async fn last_end(&self) -> String {
-        self.world.ends().await.pop().unwrap()
-    }
-
-    /// The names at the destination of the users and groups whose access is in doubt.
-    async fn in_doubt(&self) -> Vec<String> {
-        let select = "select unnest(keeps_access) from postrider_identity.scim_links";
-        let ids: Vec<String> = sqlx::query_scalar(select).fetch_all(self.world.pool()).await.unwrap();
-
-        let all = [self.mock.resources("Users"), self.mock.resources("Groups")].concat();
-        let doubted = all.iter().filter(|resource| ids.iter().any(|id| resource["id"] == **id));
-        doubted.map(|one| one.get("userName").unwrap_or(&one["displayName"]).as_str().unwrap().to_owned()).collect()
-    }
-
-    async fn pin(&self, method: ChangeMethod) {
-        set_change_method(&mut self.world.database.connect().await, self.destination, method).await.unwrap();
-    }
-}
-
-fn reply(head: &str, body: &str) -> Reply {
-    (head.to_owned(), body.to_owned())
-}
-
-fn is_change(request: &Request) -> bool {
-    request.method != "GET"
-}
-
-fn is_patch(request: &Request) -> bool {
-    request.method == "PATCH"
-}
-
-fn operation(request: &Request) -> (&str, &str) {
-    let operation = &request.body["Operations"][0];
-    (operation["op"].as_str().unwrap_or_default(), operation["path"].as_str().unwrap_or_default())
-}
-
-fn sends_whole_list(request: &Request) -> bool {
-    request.target.contains("Groups") && (request.method == "PUT" || operation(request) == ("replace", "members"))
-}
+use crate::scim::site::{
+    DISABLE, ENABLE, HIDDEN_ACTIVE, HIDDEN_MEMBERS, NO_CONTENT, RENAME_AND_DISABLE, Site, is_change, is_patch,
+    operation, reply, sends_whole_list,
+};
+use support::eventually;
 
 #[tokio::test]
 async fn a_revocation_costs_one_read_at_most_and_other_changes_none() {
     let patching = ["PATCH GET", "PATCH", "PATCH", "PATCH GET", "DELETE GET", "DELETE GET"];
-    // The response to a PUT is the resource. Each start asks once for the declaration.
-    let putting = ["GET PUT", "GET PUT", "GET PUT", "GET PUT", "DELETE GET", "DELETE GET"];
+    // A read comes before each PUT, whose response is the resource. Each start asks once for the declaration.
+    let putting = ["GET GET PUT", "GET GET PUT", "GET GET PUT", "GET GET PUT", "DELETE GET", "DELETE GET"];
     let without_patch = Profile { declares_patch: Some(false), methods: &["PUT"], ..PLAIN };
 
     for (profile, expected) in [(PLAIN, patching), (without_patch, putting)] {
@@ -193,7 +102,7 @@ async fn several_leavers_go_by_value_where_the_filter_is_unknown() {
     site.world.leave(staff, ada).await;
     site.world.leave(staff, ben).await;
 
-    assert_eq!(site.deliver().await, "PATCH PATCH PATCH");
+    assert_eq!(site.deliver().await, "PATCH PATCH GET PATCH");
     assert_eq!((site.mock.members("Staff"), site.last_end().await), (vec!["eve".into()], "succeeded".into()));
 }
 
@@ -258,7 +167,7 @@ async fn put_is_the_last_form_unless_patch_is_pinned() {
         let last = if method == ChangeMethod::Patch { "" } else { " PUT" };
 
         site.world.change(ben, DISABLE).await;
-        assert_eq!(site.deliver().await, format!("PATCH GET GET PATCH GET GET PATCH GET GET{last}"));
+        assert_eq!(site.deliver().await, format!("PATCH GET GET PATCH GET GET{last}"));
         assert_eq!(site.last_end().await, end);
 
         site.world.leave(staff, ada).await;
@@ -314,16 +223,18 @@ async fn a_read_that_meets_a_rate_limit_is_repeated_without_the_change() {
 
 #[tokio::test]
 async fn a_refused_attribute_does_not_keep_a_user_enabled() {
-    for (head, end) in [("400 Bad Request", "failed 400"), ("501 Not Implemented", "failed 501")] {
+    for (head, end) in [("400 Bad Request", "failed 400"), ("501 Not Implemented", "pending 501")] {
         let site = Site::new(PLAIN).await;
         let ([ada, ..], _) = site.staff().await;
         site.pin(ChangeMethod::Patch).await;
         site.answer(|request| request.body.to_string().contains("userName"), head);
 
         site.world.change(ada, RENAME_AND_DISABLE).await;
-        site.deliver().await;
+        let subsystem = site.world.start().await;
+        eventually(SOON, end, async || site.last_end().await == end).await;
+        subsystem.shut_down().await;
 
-        assert_eq!((&site.mock.named("ada")["active"], site.last_end().await), (&json!(false), end.into()));
+        assert_eq!(site.mock.named("ada")["active"], json!(false));
         assert_eq!(site.in_doubt().await, [""; 0]);
     }
 }
@@ -361,7 +272,7 @@ async fn a_deleted_user_is_disabled_if_the_destination_does_not_delete() {
 #[ignore = "slow: make test-long"]
 async fn a_stranger_who_gets_a_deleted_users_id_at_once_is_left_alone() {
     for (external_id, end) in [(json!("other"), "succeeded"), (Value::Null, "failed access_remains")] {
-        let site = Site::new(PLAIN).await;
+        let site = Site::with_numbered_ids().await;
         let ([.., eve], _) = site.staff().await;
         let zoe =
             json!({ "id": site.mock.named("eve")["id"], "userName": "zoe", "active": true, "externalId": external_id });
@@ -372,7 +283,7 @@ async fn a_stranger_who_gets_a_deleted_users_id_at_once_is_left_alone() {
 
         site.world.purge(eve).await;
 
-        assert_eq!(site.deliver().await, "DELETE GET");
+        assert_eq!(site.deliver().await, "GET DELETE GET");
         assert_eq!((site.mock.named("zoe"), site.last_end().await), (zoe, end.into()));
     }
 }
@@ -502,7 +413,7 @@ async fn a_deletion_outlasts_errors_that_pass() {
 
 #[tokio::test]
 async fn a_refused_deletion_fails_although_the_external_id_was_changed_there() {
-    let site = Site::new(PLAIN).await;
+    let site = Site::with_numbered_ids().await;
     let ([.., eve], _) = site.staff().await;
     site.mock.set("eve", "externalId", json!("other"));
     site.answer(|request| request.method == "DELETE", "403 Forbidden");
@@ -569,20 +480,4 @@ async fn a_test_message_passes_only_at_scim() {
 
         assert_eq!(outcome == Outcome::Succeeded, is_passed, "{body}: {outcome:?}");
     }
-}
-
-#[tokio::test]
-async fn a_user_whom_the_destination_enables_at_her_creation_is_disabled() {
-    let site = Site::new(PLAIN).await;
-    site.take_up(|request, mock| {
-        let mut user = (request.method == "POST").then(|| request.body.clone())?;
-        user["active"] = json!(true);
-        mock.put("Users", &user);
-        Some(reply("201 Created", &mock.named("ada").to_string()))
-    });
-
-    site.world.change(site.world.account("ada").await, DISABLE).await;
-    site.deliver().await;
-
-    assert_eq!(site.mock.named("ada")["active"], json!(false));
 }

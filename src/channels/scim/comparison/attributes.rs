@@ -192,7 +192,7 @@ mod tests {
             let user = ProvisionedUser { user_name: "ada".into(), is_active: true, display_name: None, emails };
             let others = json!({ "title": null, "urn:x:2.0:User": { "floor": 3 } }).as_object().unwrap().clone();
             let content = DesiredResource::from_user(Subject::from_kind("user", Uuid::from_u128(id)), user, others);
-            let mut shown = content.build_create_body();
+            let mut shown = content.build_create_body(false);
             shown.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
             let mut reader = BodyReader::new(BodySelection::Resources);
             reader.read(json!({ "Resources": [shown] }).to_string().as_bytes()).unwrap();

@@ -7,11 +7,12 @@ use uuid::Uuid;
 use super::error::CompareError;
 use super::report::{Action, Comparison, Difference, DoubtedLink, Repaired};
 use crate::channels::scim::content::ACTIVE_ATTRIBUTE;
+use crate::channels::scim::creation::note_possible_creation;
 use crate::channels::scim::dirty::mark_dirty;
 use crate::channels::scim::links::{ResourceLink, delete_link, insert_if_absent};
 use crate::channels::scim::shared_ids::mark_in_doubt;
 use crate::channels::scim::subject::Subject;
-use crate::channels::scim::synchronise::{Known, synchronise_except};
+use crate::channels::scim::synchronise::{Compared, synchronise_except};
 use crate::channels::scim::{Destinations, Scim, Synchronised};
 use crate::host::recorder::Recorder;
 use crate::identity::directory::ids::DestinationId;
@@ -47,8 +48,8 @@ impl Scim {
         }
         let repaired = |Synchronised { recorded, superseded, .. }| Repaired { recorded, superseded, taken_over };
         let progress = &mut |done| progress(repaired(done));
-        let known = Known { left_alone: &comparison.left_alone, gone: &comparison.needless_deletions };
-        let done = synchronise_except(connection, recorder, &*self.directory, id, known, progress).await?;
+        let compared = Compared { left_alone: &comparison.left_alone, gone: &comparison.needless_deletions };
+        let done = synchronise_except(connection, recorder, &*self.directory, id, compared, progress).await?;
         // Nothing is recorded for a destination that has been removed.
         lock_destination(connection, id).await?;
         Ok(repaired(done))
@@ -99,6 +100,7 @@ async fn correct_links(
                     taken_over.push(subject.id());
                 }
             }
+            (Action::Restore, _) => note_possible_creation(&mut transaction, destination, subject).await?,
             // The resource has another id by now.
             (Action::Delete, Some(remote_id)) if comparison.lost_links.contains_key(&subject) => {
                 let no_etag = None;

@@ -345,10 +345,9 @@ async fn a_resend_repairs_a_destination_without_reading_its_lists() {
                   where status = 'pending' and payload #>> '{subject,kind}' = 'user'";
     world.database.execute(users).await;
     let subsystem = world.start().await;
-    eventually(SOON, "the group waits", async || {
-        world.ends().await.contains(&"pending waiting_for_members".to_owned())
-    })
-    .await;
+    let is_sent =
+        "select bool_and(status <> 'pending') from postrider.deliveries where payload #>> '{subject,kind}' = 'group'";
+    eventually(SOON, "the group is sent without Ben", async || world.database.scalar(is_sent).await).await;
     for row in world.rows().await.into_iter().filter(|row| row.status == "pending") {
         _ = queue::send_now(connection, DeliveryId::from_uuid(row.id), &Operator::new("olga").unwrap()).await;
     }

@@ -125,7 +125,7 @@ impl World<'_> {
                 let member_name = self.new_name("guest");
                 self.add_group(group, &member_name);
             }
-            Step::AddOwnMember(group) => self.add_own_member(group),
+            Step::AddOwnMember(group) => self.add_own_member(group).await,
         }
     }
 
@@ -314,7 +314,12 @@ impl World<'_> {
         self.destination().insert(group);
     }
 
-    fn add_own_member(&mut self, group: Subject) {
+    async fn add_own_member(&mut self, group: Subject) {
+        // A repair that is under way replaces all members of a group that it cannot read.
+        let marked = "select exists (select from postrider_identity.scim_links
+                                      where 'members' = any (doubted_attributes) or unread_members is not null)";
+        let is_being_repaired: bool = self.stage.fixture.database.scalar(marked).await;
+
         let name = self.new_name("guest");
         let user = self.add_user(&name).unwrap();
         let mut destination = self.destination.lock().unwrap();
@@ -325,7 +330,7 @@ impl World<'_> {
 
         // No client can keep a member whom no read shows yet.
         destination.catch_up();
-        if self.host.groups.contains_key(group) {
+        if self.host.groups.contains_key(group) && !is_being_repaired {
             self.own_members.insert((group, user));
         }
     }

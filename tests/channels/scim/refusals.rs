@@ -1,0 +1,136 @@
+//! A refusal leads to the one other request that may help, and holds up no other attribute or member.
+
+use postrider::channels::scim::ChangeMethod;
+use postrider::queue::{self, Operator};
+use postrider_actors::DeliveryId;
+use serde_json::{Value, json};
+
+use crate::scim::fixture::SOON;
+use crate::scim::front::Request;
+use crate::scim::mock::PLAIN;
+use crate::scim::site::{DISABLE, ENABLE, RENAME, Site, is_change, is_patch, operation, reply, sends_whole_list};
+use support::eventually;
+
+const SCIM_404: &str = r#"{"schemas":["urn:ietf:params:scim:api:messages:2.0:Error"],"status":"404"}"#;
+
+fn sets_new_user_name(request: &Request) -> bool {
+    let mut operations = request.body["Operations"].as_array().into_iter().flatten();
+    request.body["userName"] == "ida" || operations.any(|operation| operation["path"] == "userName")
+}
+
+#[tokio::test]
+async fn a_400_to_a_users_patch_leads_to_one_put_unless_patch_is_pinned() {
+    for (method, puts, end) in [(ChangeMethod::Automatic, 1, "succeeded"), (ChangeMethod::Patch, 0, "failed 400")] {
+        let site = Site::new(PLAIN).await;
+        let ([ada, ..], _) = site.staff().await;
+        site.pin(method).await;
+        site.mock.set("ada", "title", json!("Countess"));
+        site.answer(is_patch, "400 Bad Request");
+
+        site.world.change(ada, RENAME).await;
+
+        assert_eq!((site.deliver().await.matches("PUT").count(), site.last_end().await), (puts, end.into()));
+        assert_eq!(site.mock.named(if puts == 1 { "ida" } else { "ada" })["title"], "Countess");
+    }
+}
+
+#[tokio::test]
+async fn a_refused_name_is_reported_by_its_first_refusal_and_holds_up_no_other_attribute() {
+    let site = Site::new(PLAIN).await;
+    let ([ada, ..], _) = site.staff().await;
+    site.take_up(|request, _| {
+        let kind = if is_patch(request) { "mutability" } else { "invalidValue" };
+        sets_new_user_name(request).then(|| reply("400 Bad Request", &json!({ "scimType": kind }).to_string()))
+    });
+
+    for (change, is_active) in [(RENAME, true), (DISABLE, false), (ENABLE, true)] {
+        site.world.change(ada, change).await;
+        assert_eq!(site.deliver().await.matches("PUT").count(), 1);
+        let failures: Vec<String> =
+            site.world.ends().await.into_iter().filter(|end| end.starts_with("failed")).collect();
+        assert_eq!(failures, ["failed mutability"]);
+
+        let user = site.mock.named("ada");
+        assert_eq!((&user["displayName"], &user["active"]), (&json!("ida"), &json!(is_active)));
+    }
+}
+
+#[tokio::test]
+async fn a_joiner_who_gets_500_or_403_holds_up_no_other() {
+    for head in ["500 Internal Server Error", "403 Forbidden"] {
+        let site = Site::new(PLAIN).await;
+        let ([.., eve], staff) = site.staff().await;
+        let zoe = site.world.account("zoe").await;
+        site.deliver().await;
+        site.take_up(move |request, mock| {
+            let names_eve = request.body.to_string().contains(mock.named("eve")["id"].as_str().unwrap());
+            names_eve.then(|| reply(head, ""))
+        });
+
+        site.world.join(staff, eve).await;
+        site.world.join(staff, zoe).await;
+        let subsystem = site.world.start().await;
+        eventually(SOON, "Zoe has joined", async || site.mock.members("Staff") == ["ada", "ben", "zoe"]).await;
+        eventually(SOON, "the refusal shows", async || {
+            site.world.ends().await.iter().any(|end| end.ends_with(&head[..3]))
+        })
+        .await;
+        subsystem.shut_down().await;
+    }
+}
+
+#[tokio::test]
+async fn a_404_with_a_scim_error_is_not_asked_for_again() {
+    let site = Site::new(PLAIN).await;
+    let ([.., eve], _) = site.staff().await;
+    site.take_up(|request, _| match request.target.contains("count=") {
+        true => Some(reply("429 Too Many Requests", "")),
+        false => Some(reply("404 Not Found", SCIM_404)),
+    });
+
+    site.world.purge(eve).await;
+
+    assert_eq!((site.deliver().await, site.last_end().await), ("DELETE GET GET".into(), "succeeded".into()));
+}
+
+#[tokio::test]
+async fn a_scim_error_for_every_path_deletes_nobody() {
+    let site = Site::new(PLAIN).await;
+    let ([.., eve], _) = site.staff().await;
+    site.take_up(|_, _| Some(reply("404 Not Found", SCIM_404)));
+    site.world.purge(eve).await;
+
+    let subsystem = site.world.start().await;
+    eventually(SOON, "it is retried", async || site.last_end().await == "pending 404").await;
+    site.take_up(|_, _| None);
+    site.world.settled().await;
+    subsystem.shut_down().await;
+
+    assert_eq!(site.mock.named("eve"), Value::Null);
+}
+
+#[tokio::test]
+async fn access_that_an_operator_lets_stay_fails_no_later_change_of_the_group() {
+    for (is_cancelled, end) in [(true, "succeeded"), (false, "failed access_remains")] {
+        let site = Site::new(PLAIN).await;
+        let ([ada, _, eve], staff) = site.staff().await;
+        site.answer(
+            |request| is_change(request) && (operation(request).0 == "remove" || sends_whole_list(request)),
+            "403 Forbidden",
+        );
+        site.world.leave(staff, ada).await;
+        site.deliver().await;
+
+        if is_cancelled {
+            let failure = DeliveryId::from_uuid(site.world.rows().await.pop().unwrap().id);
+            queue::cancel(&mut site.world.database.connect().await, failure, &Operator::new("olga").unwrap())
+                .await
+                .unwrap();
+        }
+        site.world.join(staff, eve).await;
+        site.deliver().await;
+
+        assert_eq!(site.mock.members("Staff"), ["ada", "ben", "eve"]);
+        assert_eq!((site.last_end().await, site.in_doubt().await.is_empty()), (end.into(), is_cancelled));
+    }
+}
