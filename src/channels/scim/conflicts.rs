@@ -33,7 +33,7 @@ use crate::queue::was_ever_served_from;
 /// update fails instead if the holder wants the same name and the subject has no placeholder yet.
 const RENAME_DEADLOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The seconds by which a creation at the destination may seem to precede its POST, because clocks differ.
+/// Clocks differ, so a creation at the destination may seem to precede its POST by so many seconds.
 const MAX_CLOCK_SKEW: i64 = 5;
 
 /// A value that a destination may allow only one resource to have.
@@ -229,7 +229,7 @@ impl Provisioner<'_> {
         }
     }
 
-    /// Whether a process with another directory has served the channel. Its accounts look deleted to this one.
+    /// Whether a process with another directory has served the channel. That directory's accounts look deleted here.
     async fn may_be_in_other_tables(&self) -> StepResult<bool> {
         let other =
             if self.directory.reads_reference_tables() { DirectoryTables::Host } else { DirectoryTables::Reference };

@@ -48,7 +48,7 @@ pub(super) struct DesiredResource {
     attributes: Map<String, Value>,
     password: Option<Value>,
     verified_emails: Vec<String>,
-    /// Whether the host has removed the subject, so that its resource is to be deleted.
+    /// Whether the host has removed the subject, so that its resource must be deleted.
     pub(super) is_removed: bool,
     /// The remote ids of the group's members that the destination has.
     pub(super) members: RemoteIds,

@@ -35,7 +35,7 @@ pub(super) async fn note_possible_creation(
 }
 
 impl Provisioner<'_> {
-    /// Returns the index of the new link. A subject that is to have no access needs no resource, and gets none: at some
+    /// Returns the index of the new link. A subject without access needs no resource, and gets none: at some
     /// destinations, a creation invites the person whatever `active` says.
     pub(super) async fn find_or_create(&mut self, desired: &DesiredResource) -> StepResult<Option<usize>> {
         if desired.is_disabled() {

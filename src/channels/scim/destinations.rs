@@ -21,7 +21,7 @@ pub struct ScimDestination {
     pub secret: SecretRef,
     /// Whether an operator holds it.
     pub is_paused: bool,
-    /// Whether it supports PATCH. If `None`, the next change asks it first.
+    /// Whether it declares PATCH, or the operator's method is that. If `None`, the next change asks it first.
     pub patches: Option<bool>,
 }
 

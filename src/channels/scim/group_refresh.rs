@@ -50,7 +50,8 @@ impl FollowUp {
 }
 
 /// Returns an effect that records a delivery for each group of `follow_up`, and for each group that lacks `subject`. If
-/// that is a group, it gets one if a member that it lacks has arrived. Lost users get one too, which creates them again.
+/// that is a group, it gets one if a member that it lacks has arrived. Lost users get one too, which creates them
+/// again.
 pub(super) async fn refresh_groups(
     connection: &mut PgConnection,
     id: DestinationId,
@@ -87,7 +88,8 @@ pub(super) async fn refresh_groups(
     if !follow_up.lost_users.is_empty() {
         let lost: Vec<&str> = follow_up.lost_users.iter().map(String::as_str).collect();
         subjects.extend(subjects_by_remote_id(connection, id, "user", &lost).await?.into_values().flatten());
-        // The request for `active` shows whether the user exists, and her delivery then sends her groups in either case.
+        // The request for `active` shows whether the user exists, and her delivery then sends her groups in either
+        // case.
         for user in &subjects {
             mark_dirty(connection, id, *user, &[ACTIVE_ATTRIBUTE.to_owned()], &RemoteIds::default()).await?;
         }

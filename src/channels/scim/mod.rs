@@ -2,10 +2,11 @@
 //! 7644).
 //!
 //! A *destination* is a SCIM service provider. Each change of an account or a group is recorded as one delivery to each
-//! destination, in the channel [`Scim`], and is in order with the others about the same subject.
-//! The delivery names only its [`Subject`]; the sender reads the current state when it sends. A *link* remembers the
-//! state of a subject at a destination. It also knows which parts are unknown. So a request contains only what is
-//! different or unknown, and there is no request if nothing is. A [comparison](Scim::compare) reads the destination, and marks the wrong links dirty.
+//! destination, in the channel [`Scim`], and is in order with the others about the same subject. The delivery names
+//! only its [`Subject`]; the sender reads the current state when it sends. A *link* remembers the state of a subject at
+//! a destination. It also knows which parts are unknown. So a request contains only what is different or unknown, and
+//! there is no request if nothing is. A [comparison](Scim::compare) reads the destination, and marks the wrong links
+//! dirty.
 //!
 //! Accounts and groups belong to the host: see
 //! [`ProvisioningDirectory`](crate::identity::directory::ProvisioningDirectory).

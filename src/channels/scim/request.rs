@@ -66,7 +66,7 @@ pub(super) struct Request {
     pub(super) attributes: Vec<String>,
     /// The remote ids of those who get or lose access by it.
     pub(super) ids: RemoteIds,
-    /// The members that the group is to have afterwards, if the form [can erase](Form::can_erase) them.
+    /// The members that the group must have afterwards, if the form [can erase](Form::can_erase) them.
     pub(super) list: RemoteIds,
 }
 
@@ -90,7 +90,7 @@ impl Request {
     }
 }
 
-/// What a response says about its request, from the best to the worst. Links store these names too.
+/// The meaning of a response, from the best to the worst. Links store these names too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Answer {

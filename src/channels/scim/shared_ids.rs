@@ -96,7 +96,8 @@ pub(super) async fn unlink_others(
 
 impl Provisioner<'_> {
     /// Finds the owner of each member's id that several accounts are linked to. Returns whether `state` is out of date
-    /// now. A group that seems up to date needs this too: the ids stay the same if one of two members with one id leaves.
+    /// now. A group that seems up to date needs this too: the ids stay the same if one of two members with one id
+    /// leaves.
     pub(super) async fn resolve_shared_members(&mut self, (content, _): &DesiredAndLink) -> StepResult<bool> {
         let Some(content) = content else { return Ok(false) };
         for remote_id in content.shared_members.iter() {

@@ -1,4 +1,4 @@
-//! What a destination has shown of one resource.
+//! One resource, as a destination has shown it.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};

@@ -1,4 +1,4 @@
-//! What one attempt has sent and read for a resource. The [planner](super::plan) needs it to try nothing twice.
+//! One attempt's requests and reads for a resource. The [planner](super::plan) needs them to try nothing twice.
 
 use std::collections::HashMap;
 
@@ -22,7 +22,7 @@ pub(super) struct Tried {
     /// The last read, and whether no request has changed the resource since.
     pub(super) copy: Option<Shown>,
     pub(super) is_copy_current: bool,
-    /// What the reads of single users have shown, by remote id.
+    /// The results of the reads of single users, by remote id.
     pub(super) users: HashMap<String, UserState>,
     /// The joiners who get a delivery of their own instead of a request.
     pub(super) left_out: RemoteIds,

@@ -252,7 +252,7 @@ channel_kinds! {
         "another account or group still has the name or address at the destination, and a delivery that changes that \
          is on its way";
     WAITING_FOR_EVIDENCE = "waiting_for_evidence" in [Scim]: Peer [Routine],
-        "the destination has accepted a change that takes access away, but has not shown the result yet";
+        "the destination's reads may be a minute old, and do not show the result of an earlier request yet";
     ACCESS_REMAINS = "access_remains" in [Scim]: Peer [OneAccount],
         "a user may still have access, because the destination refused or ignored each request to end it; end the \
          access at the destination, and then retry the delivery";

@@ -1,4 +1,4 @@
-//! A destination for the tests of single requests, and what those tests say about a request.
+//! A destination for the tests of single requests.
 
 use std::sync::{Arc, Mutex};
 

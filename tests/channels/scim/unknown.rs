@@ -1,4 +1,4 @@
-//! Whatever a request names is unknown until a credible answer or a read. The simulation has the crashes.
+//! The parts that a request names are unknown until a credible answer or a read. The simulation has the crashes.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! Corrects what is known by what a destination shows. Any read may be up to a minute old.
+//! Corrects the remembered state by the destination's responses and reads. Any read may be up to a minute old.
 
 use std::mem::take;
 
@@ -12,7 +12,7 @@ use crate::channels::scim::shown::{Shown, Source};
 
 impl Known {
     pub(in crate::channels::scim) fn observe(&mut self, shown: &Shown, desired: &DesiredResource, now: i64) {
-        // This starts the wait after which a read would show a new resource.
+        // A read that is made a minute from now would show a new resource.
         if shown.is_missing && self.progress.accepted_at == 0 {
             self.progress.accepted_at = now;
         }
@@ -99,7 +99,7 @@ impl Known {
         }
     }
 
-    /// Judges a user who is to be disabled, or a resource that is to be deleted.
+    /// Judges the result of a disabling or a deletion.
     fn judge_own_access(&mut self, shown: &Shown, now: i64) {
         let is_gone = shown.is_gone || shown.resource.as_ref().is_some_and(|resource| self.is_successor(resource));
         let disabled = digest_of(&false.into());

@@ -1,8 +1,8 @@
 //! Remembers the state of a resource at a destination, and which parts of it are unknown. Nothing here does I/O.
 //!
-//! Whatever a request names is unknown from [`Known::before`] until a credible answer or a read. The link is stored in
-//! between, so that outlasts a crash. Joiners are the wanted members who are not known to be in the group. Leavers are
-//! those who may be in it and are not wanted.
+//! The attributes and members that a request names are unknown from [`Known::before`] until a credible answer or a
+//! read. The link is stored in between, so that outlasts a crash. Joiners are the wanted members who are not known to
+//! be in the group. Leavers are those who may be in it and are not wanted.
 
 mod evidence;
 mod progress;

@@ -68,7 +68,7 @@ pub(in crate::channels::scim) struct Revocation {
     pub refused: RemoteIds,
     #[serde(skip)]
     pub worst: Option<Answer>,
-    /// What this attempt has seen of the remaining access since its last request.
+    /// The remaining access, as this attempt has seen it since its last request.
     #[serde(skip)]
     pub evidence: Option<Evidence>,
     /// Whether the id of a deleted resource may have passed to a stranger, who must get no request.

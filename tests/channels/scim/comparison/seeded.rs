@@ -230,11 +230,12 @@ impl Destination {
         }
     }
 
-    /// A disabled member may be absent from her groups.
+    /// A disabled user may be absent, and so may her memberships.
     async fn assert_equals(&self, world: &ScimFixture, context: &str) {
         let there = Everything::of(&self.server.parted("Users").await.0, &self.server.parted("Groups").await.0);
         let mut here = world.everything().await;
         let disabled: Vec<String> = here.users.values().filter(|user| !user.1).map(|user| user.0.clone()).collect();
+        here.users.retain(|id, (_, is_active, _)| *is_active || there.users.contains_key(id));
         for (id, (_, members)) in &mut here.groups {
             let theirs = there.groups.get(id).map(|group| group.1.clone()).unwrap_or_default();
             members.retain(|member| theirs.contains(member) || !disabled.contains(member));
