@@ -5,9 +5,10 @@
 create function postrider.detach_failure() returns trigger language plpgsql as 'begin return null; end';
 
 -- A trigger sees every failure, also an expiry and one that an earlier release stores. PostgreSQL reads the condition anew
--- for each outcome of any channel, so it is short.
-create trigger deliveries_detach_failure
-    after update of status on postrider.deliveries
+-- for each outcome of any channel, so it is short. The function runs at the commit, because it may lock a key's row, for
+-- which hosts wait.
+create constraint trigger deliveries_detach_failure
+    after update of status on postrider.deliveries deferrable initially deferred
     for each row when (new.status = 'failed' and new.ordering_key is not null and new.channel = any ('{scim,ssf_push}'))
     execute function postrider.detach_failure();
 comment on trigger deliveries_detach_failure on postrider.deliveries is

@@ -271,7 +271,7 @@ CREATE CONSTRAINT TRIGGER deliveries_claimed_are_claimable AFTER UPDATE OF claim
     FOR EACH ROW WHEN (new.claim_token IS NOT NULL AND (new.status <> 'pending' OR new.parked AND NOT new.claimable))
     EXECUTE FUNCTION postrider.refuse_broken_rule();
 
-CREATE TRIGGER deliveries_detach_failure AFTER UPDATE OF status ON postrider.deliveries
+CREATE CONSTRAINT TRIGGER deliveries_detach_failure AFTER UPDATE OF status ON postrider.deliveries DEFERRABLE INITIALLY DEFERRED
     FOR EACH ROW WHEN (new.status = 'failed' AND new.ordering_key IS NOT NULL AND (new.channel = ANY ('{scim,ssf_push}'::text[])))
     EXECUTE FUNCTION postrider.detach_failure();
 

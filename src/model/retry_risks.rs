@@ -47,7 +47,7 @@ macro_rules! find_with_successor {
                = any (array(select postrider.index_key(id => p.id, key => a.address)
                               from periods p, (select distinct a.address from asked a where not a.is_superseded) a))),
     account_states as materialized (
-        select d.id, d.owner, d.subject, d.created_at, d.payload -> 'event' = '"account-purged"' as is_purge
+        select d.id, d.owner, d.subject, d.created_at, d.payload -> 'event' = '"account-purged"' as is_purge, d.status
           from postrider.deliveries d
          -- Planner hint: the two cases repeat the condition and the key of the index deliveries_period_subject.
          where case when d.channel = any ('{email,announcement}')
@@ -68,7 +68,7 @@ macro_rules! find_with_successor {
     select a.id
       from asked a
       join account_states later on later.owner = a.owner and later.subject = a.subject
-     where (later.created_at, later.id) > (a.created_at, a.id) and (a.enables or not later.is_purge)"#
+     where (later.created_at, later.id) > (a.created_at, a.id) and (a.enables or not later.is_purge and later.status <> 'cancelled')"#
     };
 }
 pub(crate) const FIND_WITH_SUCCESSOR_SQL: &str = find_with_successor!();

@@ -253,16 +253,16 @@ impl Provisioner<'_> {
         let shares_name = found.is_one_of_several;
 
         // A destination that shows no externalId hides the result of a creation whose response was lost.
+        let mut is_own = content.ownership(theirs, &found.emails, shares_name, self.links_by_name()) == Ownership::Own;
         if theirs.is_none() && !shares_name {
+            if self.created == Some(content.subject) {
+                return Ok(true);
+            }
             let first_post = self.find_first_post(content).await?;
             let is_new =
                 first_post.zip(found.created).is_some_and(|(sent, made)| made.timestamp() >= sent - MAX_CLOCK_SKEW);
-            if self.created == Some(content.subject) || (is_new && found.emails.is_empty()) {
-                return Ok(true);
-            }
+            is_own |= is_new && found.emails.is_empty();
         }
-
-        let is_own = content.ownership(theirs, &found.emails, shares_name, self.links_by_name()) == Ownership::Own;
         if !is_own || theirs.is_some() || matches!(content.subject, Subject::User(_)) {
             return Ok(is_own);
         }

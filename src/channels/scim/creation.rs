@@ -148,13 +148,15 @@ impl Provisioner<'_> {
 
     async fn reset_last_post(&self, subject: Subject, sent_at: Option<i64>) -> StepResult<()> {
         let reset = sqlx::query(
-            "with earlier as (
+            "with lost as (select from postrider.deliveries held where held.id = $4 and held.claim_token is distinct from $5),
+             earlier as (
                  update postrider_identity.scim_creations c set sent_at = to_timestamp($3::bigint)
-                  where c.destination_id = $1 and c.subject = $2 and $3::bigint is not null)
+                  where not exists (select from lost) and c.destination_id = $1 and c.subject = $2 and $3::bigint is not null)
              delete from postrider_identity.scim_creations c
-              where c.destination_id = $1 and c.subject = $2 and $3::bigint is null",
+              where not exists (select from lost) and c.destination_id = $1 and c.subject = $2 and $3::bigint is null",
         );
         let reset = reset.bind(self.destination.id).bind(subject.id()).bind(sent_at);
+        let reset = reset.bind(self.lease.delivery.id.as_uuid()).bind(self.lease.token.as_uuid());
         let resetting = self.reads.with_own_statements(async |connection| reset.execute(connection).await);
         resetting.await.map(drop).map_err(read_error_outcome)
     }
@@ -201,15 +203,11 @@ impl Provisioner<'_> {
     /// Links the resource of a disabled user or a removed subject, if the destination has one.
     async fn find_to_revoke(&mut self, desired: &DesiredResource) -> StepResult<Option<usize>> {
         let last_post = self.read_last_post(desired).await?;
-        let mut found = self.search_everywhere(desired, last_post.is_some()).await;
-        if last_post.is_none() && !desired.is_removed {
-            found = self.allow_empty_destination(found).await;
-        }
-        if let Some(found) = found? {
+        let wait = Duration::from_secs(self.lag_left(last_post));
+        if let Some(found) = self.search_everywhere(desired, last_post.is_some()).await? {
             return self.adopt(desired, found).await.map(Some);
         }
 
-        let wait = Duration::from_secs(self.lag_left(last_post));
         if !wait.is_zero() {
             return Err(Outcome::Deferred { reason: Reason::declared(&WAITING_FOR_EVIDENCE), wait });
         }
@@ -245,9 +243,14 @@ impl Provisioner<'_> {
         }
 
         // Some destinations accept a search by `externalId`, and never find anything.
-        match self.peer.find_in_list(desired.subject, self.external_id(desired)).await {
-            Err(Outcome::Failed { .. }) if was_searched => Ok(None),
-            found => found,
+        let listing = self.peer.find_in_list(desired.subject, self.external_id(desired));
+        if !was_searched {
+            return listing.await;
+        }
+        // The list of a large destination would outlast each attempt.
+        match tokio::time::timeout(self.peer.client.total_timeout() / 4, listing).await {
+            Ok(Err(Outcome::Failed { .. })) | Err(_) => Ok(None),
+            Ok(found) => found,
         }
     }
 

@@ -104,8 +104,8 @@ pub(super) async fn refresh_groups(
     }))
 }
 
-/// Records a [`SynchronisationRequested`] event for the `subjects` that have no waiting delivery, in the same way as a
-/// [`Recorder`](crate::host::recorder::Recorder).
+/// Records a [`SynchronisationRequested`] event for the `subjects` that have no delivery which is due soon, in the
+/// same way as a [`Recorder`](crate::host::recorder::Recorder).
 async fn record_sync_deliveries(
     connection: &mut PgConnection,
     id: DestinationId,
@@ -115,7 +115,9 @@ async fn record_sync_deliveries(
     let waiting: Vec<Uuid> = sqlx::query_scalar(
         "select d.subject::uuid from postrider.deliveries d
           where d.channel = 'scim' and d.status = 'pending' and d.owner = $1 and d.subject = any ($2)
-            and d.claim_token is null",
+            and d.claim_token is null
+          group by d.subject
+         having bool_and(d.due_at <= statement_timestamp() + interval '30 s')",
     )
     .bind(id.to_string())
     .bind(subjects.iter().map(|subject| subject.id().to_string()).collect::<Vec<_>>())

@@ -85,12 +85,7 @@ impl ResourceLink {
         last_digest(&self.content, attribute)
     }
 
-    /// Notes the name that a resource was found by. The next request still sends it.
-    pub(super) fn with_found_name(self, subject: Subject, name: &str) -> Self {
-        self.with_found(subject.name_attribute(), name)
-    }
-
-    /// Notes the value of an identifying attribute that a resource was found by.
+    /// Notes the value of an identifying attribute that a resource was found by. The next request still sends it.
     pub(super) fn with_found(mut self, attribute: &str, value: &str) -> Self {
         let mut digest = digest_of(&value.into());
         make_unknown(attribute, &mut digest);

@@ -3,7 +3,7 @@
 use postrider_actors::{Lease, Outcome, QueueError, Reason};
 use sqlx::PgConnection;
 
-use super::content::DesiredResource;
+use super::content::{ACTIVE_ATTRIBUTE, DesiredResource};
 use super::destinations::ChangeMethod;
 use super::dirty::{MembershipDoubt, mark_memberships_dirty};
 use super::group_refresh::{FollowUp, refresh_groups};
@@ -60,12 +60,11 @@ impl Provisioner<'_> {
             }
         }
 
-        // The link of a name's holder keeps its marks for a delivery of its own.
-        let is_own = self.visited.first() == Some(&desired.subject);
+        let is_active_in_doubt = link.dirty.attributes.iter().any(|mark| mark == ACTIVE_ATTRIBUTE);
         self.links.push(OpenLink {
             stored: Some(link.clone()),
-            attribute_marks: if is_own { link.dirty.attributes.len() } else { 0 },
-            was_enabled: known.is_enabled(),
+            attribute_marks: 0,
+            was_enabled: link.was_sent(ACTIVE_ATTRIBUTE, true) && !is_active_in_doubt && link.keeps_access.is_empty(),
             may_restore_members: link.dirty.members.without(&link.keeps_access).is_empty(),
             was_written: false,
             known,
@@ -218,6 +217,7 @@ impl Store<'_> {
     ) -> Result<(bool, bool), sqlx::Error> {
         // `$9` has the members to add, and `$10` those to remove, so a large group is rewritten only if it has changed.
         // `$16` and `$17` count the handled marks. Marks that were added during the attempt come after those, and stay.
+        // So does their note that a read may still show the member.
         let upsert = sqlx::query_as(
             "with stored as (
                  insert into postrider_identity.scim_links as l
@@ -240,7 +240,15 @@ impl Store<'_> {
                                                    where kept not in (select unnest(string_to_array($10, E'\\n'))))
                                             || excluded.members end,
                         missing = excluded.missing, unread_members = excluded.unread_members,
-                        keeps_access = excluded.keeps_access, revocation = excluded.revocation,
+                        keeps_access = excluded.keeps_access,
+                        revocation = coalesce(
+                            (select coalesce(excluded.revocation, '{}') || jsonb_build_object(
+                                        'left', coalesce(excluded.revocation -> 'left', '[]') || jsonb_agg(mark),
+                                        'accepted_at', extract(epoch from now())::bigint)
+                               from unnest(l.doubted_members[$16 + 1:]) mark
+                              where l.revocation -> 'left' ? mark
+                             having count(*) > 0),
+                            excluded.revocation),
                         doubted_members = excluded.doubted_members || l.doubted_members[$16 + 1:],
                         doubted_attributes = l.doubted_attributes[$17 + 1:]
               returning 1),

@@ -159,6 +159,9 @@ impl<'a> Provisioner<'a> {
             let opened = change.insert(Change::new(desired, self.open_stored_link(&link, desired).await?));
             if !Box::pin(self.prove_link(opened, &link)).await? {
                 change = None;
+            } else if self.visited.len() == 1 {
+                // The link of a name's holder keeps its marks for a delivery of its own.
+                self.links[opened.link].attribute_marks = link.dirty.attributes.len();
             }
         }
 
@@ -235,6 +238,14 @@ impl<'a> Provisioner<'a> {
     fn end(&mut self, change: &Change<'_>, outcome: Outcome, has_given_up: bool) -> StepResult<()> {
         if change.tried.only.is_none() {
             let is_final = matches!(outcome, Outcome::Succeeded | Outcome::Failed { .. });
+            if is_final && self.known(change).has_hidden_members() {
+                tracing::warn!(
+                    destination = %self.destination.id,
+                    group = %change.desired.subject.id(),
+                    "a group's members can be neither read nor replaced, so it may keep some who do not belong; \
+                     check it at the destination"
+                );
+            }
             let given_up_by = has_given_up.then_some(self.lease.delivery.id.as_uuid());
             self.known(change).finish(is_final, given_up_by);
         }

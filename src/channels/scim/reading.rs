@@ -32,6 +32,7 @@ impl Provisioner<'_> {
                 {
                     (shown.source, shown.members) = (Source::Search, members);
                 }
+                change.tried.has_full_copy = may_search || !shown.members.is_empty();
                 self.note_shown(change, shown);
                 Ok(())
             }
@@ -59,8 +60,8 @@ impl Provisioner<'_> {
         Ok(())
     }
 
-    /// Reads the resource. A read that fails in two attempts counts as refused if the destination answers others. A
-    /// group can be too large for any attempt.
+    /// Reads the resource. If that fails in two attempts and the destination answers others, the change goes on without
+    /// it. A group can be too large for any attempt.
     pub(super) async fn read_resource(
         &mut self,
         change: &Change<'_>,
@@ -77,7 +78,7 @@ impl Provisioner<'_> {
         if read.as_ref().is_err_and(|outcome| *outcome == NOT_SCIM_RETRY) {
             self.known(change).note_proxy();
         }
-        if has_failed && is_last_try { Ok(Shown::default()) } else { read }
+        if has_failed && is_last_try { Ok(Shown { failure: read.err(), ..Shown::default() }) } else { read }
     }
 
     async fn read_once(&self, change: &Change<'_>, selection: BodySelection<'_>) -> StepResult<Shown> {
@@ -118,14 +119,16 @@ impl Provisioner<'_> {
             (desired.subject.name_attribute(), desired.name()),
         ];
 
+        // A new name finds nothing, but the first page of a small destination has every resource.
+        let queries = filters.map(|(attribute, value)| equality_filter(attribute, value));
+
         let mut is_missing = false;
-        for (attribute, value) in filters {
-            let list =
-                match self.peer.query_whole(desired.subject, &equality_filter(attribute, value)).await?.into_body() {
-                    Ok(list) => list,
-                    Err(outcome) if is_refusal(outcome) || outcome == BodyError::Invalid.outcome() => continue,
-                    Err(outcome) => return Err(outcome),
-                };
+        for query in queries.iter().map(String::as_str).chain(["count=100"]) {
+            let list = match self.peer.query_whole(desired.subject, query).await?.into_body() {
+                Ok(list) => list,
+                Err(outcome) if is_refusal(outcome) || outcome == BodyError::Invalid.outcome() => continue,
+                Err(outcome) => return Err(outcome),
+            };
             if let Some(body) = list.listed_resource(id, selection) {
                 let etag = body.resource.version.clone();
                 return Ok(Shown::from_body(Source::Read, body, etag));

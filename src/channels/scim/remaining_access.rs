@@ -109,7 +109,12 @@ pub(crate) async fn find_access_holders(
         compared.clear();
     }
 
-    let mut holders = BTreeSet::from_iter(revoked.into_iter().flatten());
+    // Nothing shows that the destination has a subject that was never sent.
+    let weigh = |holder: AccessHolder| {
+        let change = &changes[holder.change];
+        AccessHolder { is_suspicion: !change.link.may_exist && !change.is_about_access, ..holder }
+    };
+    let mut holders = BTreeSet::from_iter(revoked.into_iter().flatten().map(weigh));
     for (index, change @ OverdueChange { link, .. }) in changes.iter().enumerate() {
         let holder = |is_suspicion, member| AccessHolder { is_suspicion, change: index, member };
         holders.extend(link.leavers.iter().map(|id| holder(false, Some(id.clone()))));
@@ -207,7 +212,7 @@ async fn read_overdue_changes(
     .bind(owner)
     .bind(MAX_SAMPLED)
     .bind([ACCESS_REMAINS.name(), UNCONFIRMED_DELETION.name()])
-    .bind(Vec::from_iter(own_faults.chain([EARLIER_EVENT.name(), ""])))
+    .bind(Vec::from_iter(own_faults.chain([EARLIER_EVENT.name(), "refused_destination", ""])))
     .bind(host_directory_mark())
     .bind("________-____-____-____-____________")
     .persistent(false)
@@ -222,7 +227,7 @@ async fn read_noted_access(
 ) -> Result<Vec<NotedAccess>, sqlx::Error> {
     sqlx::query_as(
         "select l.remote_id, l.subject is not null or c.subject is not null as may_exist,
-                (c.keeps_access or l.keeps_access <> '{}' and not target.is_members) is true as is_revoked,
+                (c.keeps_access and l.subject is null or l.keeps_access <> '{}' and not target.is_members) is true as is_revoked,
                 case when target.is_members then l.keeps_access[:$3] else '{}' end as leavers,
                 coalesce(cardinality(l.members), 0) as member_count,
                 (select row_security_active('postrider_identity.accounts')
@@ -255,7 +260,10 @@ async fn compare_with_own_tables(
              select s.*, l.members || l.doubted_members as members,
                     not exists (select from postrider_identity.groups g where g.id = s.subject)
                     and not exists (select from postrider_identity.accounts a
-                                     where a.id = s.subject and (a.state = 'active' or l.content ->> $4 = $5)) as is_revoked
+                                     where a.id = s.subject
+                                       and (a.state = 'active'
+                                            or l.content ->> $4 = $5 and not l.doubted_attributes && array[$4, '*', 'id']))
+                        as is_revoked
                from unnest($1::integer[], $2::uuid[], $3::uuid[]) as s (change, destination, subject)
                left join postrider_identity.scim_links l on l.destination_id = s.destination and l.subject = s.subject)
          select s.change, null as member from judged s where s.is_revoked

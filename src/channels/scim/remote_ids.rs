@@ -35,7 +35,7 @@ impl RemoteIds {
     }
 
     pub(super) fn union(&self, others: &Self) -> Self {
-        if self.is_empty() || others.is_empty() {
+        if self.is_empty() || others.is_empty() || self == others {
             return if self.is_empty() { others } else { self }.clone();
         }
         let mut text = String::with_capacity(self.0.len() + others.0.len());

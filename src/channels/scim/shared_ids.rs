@@ -225,7 +225,6 @@ impl Provisioner<'_> {
     /// The outcome for a subject whose link stays in doubt. The link keeps its marks, and names who may have access.
     fn fail_in_doubt(&mut self, change: &Change<'_>, shown: &Shown) -> Outcome {
         let open = &mut self.links[change.link];
-        open.attribute_marks = 0;
         if shown.is_active == Some(false) {
             open.known.forget_members(&open.known.keeps_access().clone());
         }

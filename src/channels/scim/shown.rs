@@ -1,5 +1,6 @@
 //! One resource, as a destination has shown it.
 
+use postrider_actors::Outcome;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -31,6 +32,8 @@ pub(super) struct Shown {
     /// All other attributes that a client can set, if they were read.
     pub(super) attributes: Option<Map<String, Value>>,
     pub(super) etag: Option<String>,
+    /// The outcome of a read that has failed, and may work later.
+    pub(super) failure: Option<Outcome>,
 }
 
 impl Shown {
@@ -48,6 +51,7 @@ impl Shown {
             members: body.members.into(),
             attributes: serde_json::from_slice(&body.attributes).ok(),
             etag,
+            failure: None,
         }
     }
 }

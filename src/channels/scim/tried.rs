@@ -22,6 +22,8 @@ pub(super) struct Tried {
     /// The last read, and whether no request has changed the resource since.
     pub(super) copy: Option<Shown>,
     pub(super) is_copy_current: bool,
+    /// Whether the last read has shown a group's members, or has searched for them.
+    pub(super) has_full_copy: bool,
     /// The results of the reads of single users, by remote id.
     pub(super) users: HashMap<String, UserState>,
     /// The joiners who get a delivery of their own instead of a request.

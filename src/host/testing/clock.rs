@@ -23,6 +23,7 @@ pub async fn let_pass(connection: &mut PgConnection, time: Duration) -> Result<(
           where (channel, ordering_key) in (
                 select channel, ordering_key from postrider.delivery_orderings for update skip locked)",
         "update postrider.delivery_releases set held_until = held_until - $1",
+        "update postrider.delivery_wakes set due_at = due_at - $1",
         "update postrider.delivery_holds set held_since = held_since - $1",
         "update postrider.delivery_lanes
             set turn_at = turn_at - $1, resumed_at = resumed_at - $1, tokens_at = tokens_at - $1,

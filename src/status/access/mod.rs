@@ -120,7 +120,7 @@ impl AccessReport {
     }
 
     /// Whether the headline warns. A host's ordinary backlog is full of changes that only might take access away.
-    pub(super) fn needs_action(&self) -> bool {
+    pub fn needs_action(&self) -> bool {
         self.holders().any(|holder| holder.is_certain || holder.has_failed)
     }
 

@@ -206,7 +206,7 @@ async fn a_put_waits_until_a_read_or_a_search_shows_a_new_user() {
         let site = Site::new(WITHOUT_PATCH).await;
         let ([ada, ..], _) = site.staff().await;
         site.mock.set("ada", "title", json!("Countess"));
-        let mut old_reads = 0..2;
+        let mut old_reads = 0..3;
         site.take_up(move |request, _| match (&*request.method, request.target.split_once("/Users")?.1) {
             ("GET", id) if id.starts_with('/') && refuses_reads => Some(reply("403 Forbidden", "")),
             ("GET", rest) if !rest.contains("id%20eq") => old_reads.next().map(|_| reply("200 OK", NOTHING_FOUND)),
@@ -225,4 +225,20 @@ async fn a_put_waits_until_a_read_or_a_search_shows_a_new_user() {
         let user = site.mock.named("ada");
         assert_eq!((&user["active"], &user["title"]), (&json!(false), &json!("Countess")));
     }
+}
+
+#[tokio::test]
+async fn a_read_that_keeps_failing_leads_to_no_put() {
+    let site = Site::new(WITHOUT_PATCH).await;
+    let ([ada, ..], _) = site.staff().await;
+    site.mock.set("ada", "title", json!("Countess"));
+    site.answer(|request| request.method == "GET" && request.target.contains("Users/"), "500 Internal Server Error");
+
+    site.world.change(ada, RENAME).await;
+    let running = site.world.start().await;
+    let is_retried = "select exists (select from postrider.deliveries where attempt > 3 or status = 'failed')";
+    eventually(SOON, "three attempts", async || site.world.database.scalar(is_retried).await).await;
+    running.shut_down().await;
+
+    assert_eq!(site.mock.named("ada")["title"], "Countess");
 }

@@ -93,3 +93,18 @@ async fn a_read_from_before_her_joining_does_not_count_for_a_leaver_who_was_refu
 
     assert_eq!((site.last_end().await, site.in_doubt().await), ("failed access_remains".into(), vec!["eve".into()]));
 }
+
+#[tokio::test]
+async fn a_link_stays_in_doubt_if_the_read_for_its_proof_fails() {
+    let site = Site::new(PLAIN).await;
+    let ([ada, ..], _) = site.staff().await;
+    site.answer(|_| true, "400 Bad Request");
+
+    site.world
+        .change(ada, "update postrider_identity.scim_links set doubted_attributes = '{id}' where subject = $1")
+        .await;
+    site.deliver().await;
+
+    let doubted = "select count(*) from postrider_identity.scim_links where doubted_attributes = '{id}'";
+    assert_eq!((site.world.database.scalar::<i64>(doubted).await, site.last_end().await), (1, "failed 400".into()));
+}

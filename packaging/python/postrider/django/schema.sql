@@ -1538,11 +1538,11 @@ comment on column postrider.deliveries.recorded_in is
 $text$),
 
 (0, 'postrider.queue_migrations', true, -63, $text$keys as locks$text$,
-'693377297c4e76da7f097e9b133de168676147a917932e199e4c53258d082224df6423eef1bd1f89af2cf8b0258eb6cf',
+'e0e9d8236d457a9771353f706ca2ea2ea388fd9bc6b14a5aec3a82174d3c24c6c230840ccd048b0c4151d5c5a96f1800',
 '{postrider.deliveries}'::text[],
 $text$create function postrider.detach_failure() returns trigger language plpgsql as 'begin return null; end';
-create trigger deliveries_detach_failure
-    after update of status on postrider.deliveries
+create constraint trigger deliveries_detach_failure
+    after update of status on postrider.deliveries deferrable initially deferred
     for each row when (new.status = 'failed' and new.ordering_key is not null and new.channel = any ('{scim,ssf_push}'))
     execute function postrider.detach_failure();
 comment on trigger deliveries_detach_failure on postrider.deliveries is
@@ -2539,7 +2539,7 @@ declare
           order by signature) f);
     -- The functions that had no revision yet. Earlier releases did not ask for a grant on them.
     unrevised text[];
-    is_older  boolean := (select queue_functions < 21 from postrider.compatibility);
+    is_older  boolean := (select queue_functions < 22 from postrider.compatibility);
     one       record;
     holder    record;
 begin
@@ -2550,7 +2550,7 @@ begin
     then
         alter function postrider.new_id rename to new_id_in_plpgsql;
     end if;
-if to_regclass('postrider.queue_migrations') is not null and (select queue_functions from postrider.compatibility) < 21 then
+if to_regclass('postrider.queue_migrations') is not null and (select queue_functions from postrider.compatibility) < 22 then
 unrevised := unrevised || (select array['cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'detach_failure', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'set_subject', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'sends_current_state', 'wake_channel', 'without_content'] from postrider.compatibility where queue_functions = 0);
 
 execute $text$-- Cancels the unfinished ones among the deliveries `ids`: the only statement that does, for Rust and for SQL. The reason, if
@@ -6019,9 +6019,9 @@ return jsonb_set(payload, '{message}', case
     else jsonb_set((payload -> 'message') - 'notice', '{template}', payload #> '{message,notice,content}') end);
 $text$;
 
-update postrider.compatibility set queue_functions = 21;
+update postrider.compatibility set queue_functions = 22;
 end if;
-if to_regclass('postrider.identity_migrations') is not null and (select identity_functions from postrider.compatibility) < 21 then
+if to_regclass('postrider.identity_migrations') is not null and (select identity_functions from postrider.compatibility) < 22 then
 unrevised := unrevised || (select array['erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7'] from postrider.compatibility where identity_functions = 0);
 
 execute $text$-- The part of postrider.erase that needs the identity schema. It purges `account` and the account that has verified `mailbox`,
@@ -6832,7 +6832,7 @@ as $$
 $$;
 $text$;
 
-update postrider.compatibility set identity_functions = 21;
+update postrider.compatibility set identity_functions = 22;
 end if;
 
     -- With more arguments, PostgreSQL creates a second function beside the first, and calls would be ambiguous. So the new one

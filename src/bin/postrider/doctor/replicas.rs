@@ -57,7 +57,7 @@ fn check_headline(status: StatusReport) -> Option<CheckResult> {
     let needs_attention = match status.headline.severity {
         Severity::Critical => true,
         // The headline also warns of a channel that is off on purpose.
-        Severity::Warning => !status.incidents.is_empty() || !status.access.warnings.is_empty(),
+        Severity::Warning => !status.incidents.is_empty() || status.access.needs_action(),
         _ => false,
     };
     let fix = "`postrider deliveries summary` has the cause, and the command that helps";

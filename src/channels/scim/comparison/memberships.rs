@@ -125,8 +125,10 @@ impl Comparer<'_> {
         let leaving: Vec<&str> =
             remote_members.iter().filter(|id| !wanted.contains(id) && !doubted_ids.contains(id)).collect();
         // A user whom the repair creates may get an id that the link still counts as a member.
-        let sent = read_link(self.connection, self.peer.id, group).await?.map(|link| link.members).unwrap_or_default();
-        let sent_but_lacking: Vec<&str> = sent.iter().filter(is_lacking).collect();
+        let sent = read_link(self.connection, self.peer.id, group).await?.map(|link| link.members);
+        let sent_but_lacking: Vec<&str> = sent.iter().flat_map(RemoteIds::iter).filter(is_lacking).collect();
+        // The host may remove a member whom a restore has brought back, before an attempt has noted her.
+        let unsent = sent.as_ref().map(|sent| remote_members.without(sent).without(&doubted_ids)).unwrap_or_default();
 
         // A search may also be empty because the destination does not know the filter.
         let is_refused = list_status == MemberListStatus::Refused;
@@ -144,7 +146,8 @@ impl Comparer<'_> {
         difference.leaving = leaving.iter().map(|id| users.name_of(id)).collect();
         difference.joining.sort_unstable();
         difference.leaving.sort_unstable();
-        difference.members = Some(joining.into_iter().chain(leaving).chain(sent_but_lacking).collect());
+        difference.members =
+            Some(joining.into_iter().chain(leaving).chain(sent_but_lacking).chain(unsent.iter()).collect());
         if difference.needs_member_check && !difference.leaving.is_empty() {
             require_takeover(difference, self.comparison.takeover_by.is_some(), &mut self.comparison.left_alone);
         }

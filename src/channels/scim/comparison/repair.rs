@@ -147,7 +147,7 @@ async fn link_found_resource(
         link.with_confirmed(subject.name_attribute(), difference.name.as_str())
     } else {
         // The host may remove the subject before its first delivery, and a later comparison then needs a proof.
-        link.with_found_name(subject, &difference.name)
+        link.with_found(subject.name_attribute(), &difference.name)
     };
 
     let is_new = insert_if_absent(connection, destination, subject, &link).await?;

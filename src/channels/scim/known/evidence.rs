@@ -65,6 +65,7 @@ impl Known {
             return;
         }
 
+        // A read from before her joining lacks a leaver too. That misleads only if the removal was ignored as well.
         let (ended, evidence) = if is_listed || shown.is_gone {
             let evidence = if absent == self.keeps_access { Evidence::TooEarly } else { Evidence::Remains };
             (absent.filter(|id| are_reads_fresh || revocation.asked.contains(id)), evidence)

@@ -117,6 +117,7 @@ impl Known {
 
         let has_new_leavers =
             !self.keeps_access.is_empty() && (is_new || !self.keeps_access.without(earlier).is_empty());
+        // If a destination ignores the first form, a leaver each minute puts off the next. The summary names them all.
         if has_new_leavers {
             self.progress.accepted_at = now;
         }
@@ -184,7 +185,7 @@ impl Known {
                 self.progress.batch_size.take_if(|_| has_ended);
             }
             Purpose::Join if reply.answer == Answer::Accepted => self.confirm_members(&request.ids),
-            Purpose::ReplaceMembers if reply.answer != Answer::ServerError => self.unread = None,
+            Purpose::ReplaceMembers if reply.answer == Answer::Accepted => self.unread = None,
             _ => {}
         }
     }
@@ -306,7 +307,7 @@ impl Known {
 
     /// Ends a change that has no step left. `given_up_by` is the delivery, if it has tried every form of a revocation.
     pub(super) fn finish(&mut self, is_final: bool, given_up_by: Option<Uuid>) {
-        self.progress.batch_size = None;
+        (self.progress.batch_size, self.progress.was_member_refused) = (None, false);
         if is_final {
             self.unread = None;
             (self.progress.has_failed_read, self.progress.was_missing) = (false, false);

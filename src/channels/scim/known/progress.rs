@@ -31,7 +31,6 @@ pub(in crate::channels::scim) struct Progress {
     pub to_restore: RemoteIds,
     /// The most members in one request, after a refusal of more.
     pub batch_size: Option<usize>,
-    #[serde(skip)]
     pub was_member_refused: bool,
     pub has_failed_read: bool,
     /// Whether the last read has lacked the resource.
@@ -87,7 +86,7 @@ pub(in crate::channels::scim) enum Evidence {
 
 impl Progress {
     pub(in crate::channels::scim) fn is_empty(&self) -> bool {
-        *self == Self { was_member_refused: self.was_member_refused, ..Self::default() }
+        *self == Self::default()
     }
 
     /// Whether each read is newer than the revocation's requests, and than the access that they end.

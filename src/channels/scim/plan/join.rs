@@ -12,9 +12,9 @@ use crate::channels::scim::tried::UserState;
 use crate::model::error_kinds::UNPROVEN_LINK;
 
 const PURPOSES: &[Purpose] = &[Purpose::Join, Purpose::JoinRefused];
-/// The most joiners with numbered ids who are read first. More come from a first copy or a repair, which has just
-/// written or read them.
-const MAX_JOINERS_TO_PROVE: usize = 20;
+/// The most joiners with numbered ids who are read first. More reads may outlast each attempt, or the destination's
+/// rate limit.
+const MAX_JOINERS_TO_PROVE: usize = 3;
 
 pub(super) fn next(situation: &Situation<'_>) -> Step {
     let Situation { desired, known, tried, .. } = situation;
@@ -37,20 +37,22 @@ pub(super) fn next(situation: &Situation<'_>) -> Step {
     let proven = joiners.filter(|id| tried.users.get(id) != Some(&UserState::Unproven));
     let forms: &[Form] =
         if situation.prefers_patch() { &[Form::Add, Form::MemberList, Form::Put] } else { &[Form::Put, Form::Add] };
-    let step = situation.usable(forms).into_iter().find_map(|form| try_form(situation, form, &proven));
-    step.unwrap_or_else(|| Step::end(refusal(situation)))
+    let forms = situation.usable(forms);
+    let find_step = |is_patient| forms.iter().find_map(|form| try_form(situation, *form, &proven, is_patient));
+    find_step(false).or_else(|| find_step(true)).unwrap_or_else(|| Step::end(refusal(situation)))
 }
 
 /// The next step with this form. After its refusals, the destination is asked what it has: a refused joiner may be a
-/// member already, or may be gone.
-fn try_form(situation: &Situation<'_>, form: Form, joiners: &RemoteIds) -> Option<Step> {
+/// member already, or may be gone. Unless it `is_patient`, a few refusals of any kind give the next form its turn.
+fn try_form(situation: &Situation<'_>, form: Form, joiners: &RemoteIds, is_patient: bool) -> Option<Step> {
     let tried = situation.tried;
     let refusals = tried.refusals_of(PURPOSES).filter(|(request, _)| request.form == form);
     let passed: RemoteIds = refusals.clone().flat_map(|(request, _)| request.ids.iter()).collect();
     let waiting = joiners.without(&passed);
 
     let is_unsupported = refusals.clone().any(|(_, reply)| reply.answer.is_about_form());
-    let may_be_about_all = refusals.clone().filter(|(_, reply)| matches!(reply.status, 403 | 500)).count();
+    let may_be_about_all =
+        refusals.clone().filter(|(_, reply)| !is_patient || matches!(reply.status, 403 | 500)).count();
     let is_useless = !tried.accepted.contains(&form) && (is_unsupported || may_be_about_all >= MAX_REFUSED_MEMBERS);
     if !waiting.is_empty() && !is_useless {
         let purpose = find_purpose(situation, form)?;

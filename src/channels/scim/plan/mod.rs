@@ -15,9 +15,10 @@ pub(super) use self::revoke::GIVEN_UP;
 use super::content::DesiredResource;
 use super::destinations::ChangeMethod;
 use super::known::{Known, MAX_READ_LAG};
+use super::member_list::is_refusal;
 use super::quirks::DestinationQuirks;
 use super::remote_ids::RemoteIds;
-use super::request::{Form, Request};
+use super::request::{Answer, Form, Purpose, Request};
 use super::tried::Tried;
 use crate::model::error_kinds::WAITING_FOR_EVIDENCE;
 
@@ -113,9 +114,10 @@ pub(super) fn next(situation: &Situation<'_>) -> Step {
 }
 
 /// A part that another attempt can finish counts before one that has failed. Otherwise the first counts.
-const fn combine(first: Outcome, second: Outcome) -> Outcome {
+fn combine(first: Outcome, second: Outcome) -> Outcome {
     match (first, second) {
-        (Outcome::Succeeded, _) | (Outcome::Failed { .. }, Outcome::Retry { .. } | Outcome::Deferred { .. }) => second,
+        (Outcome::Succeeded, _) => second,
+        (Outcome::Failed { .. }, Outcome::Retry { .. } | Outcome::Deferred { .. }) if !is_refusal(second) => second,
         _ => first,
     }
 }
@@ -124,12 +126,20 @@ impl Situation<'_> {
     /// A group gets PATCH even without a declaration, because some destinations accept a whole list and ignore it.
     fn prefers_patch(&self) -> bool {
         match self.method {
+            ChangeMethod::Automatic if self.avoids_blind_put() => true,
             ChangeMethod::Automatic if self.known.is_group() => {
                 !self.quirks.refuses_group_patch && self.quirks.declared_patch != Some(Some(false))
             }
             ChangeMethod::Automatic => self.quirks.patches_users.unwrap_or(self.declares_patch()),
             method => method == ChangeMethod::Patch,
         }
+    }
+
+    /// Whether a user who cannot be read gets a PATCH before the PUT that a destination without a declaration gets.
+    fn avoids_blind_put(&self) -> bool {
+        let is_unread = self.tried.copy.as_ref().is_some_and(|copy| copy.attributes.is_none() && !copy.is_gone);
+        let is_undeclared = self.quirks.declared_patch == Some(None) && self.quirks.patches_users.is_none();
+        is_unread && is_undeclared && !self.known.is_group()
     }
 
     fn declares_patch(&self) -> bool {
@@ -161,7 +171,7 @@ impl Situation<'_> {
     fn can_keep_the_rest(&self) -> bool {
         let Some(copy) = &self.tried.copy else { return true };
         let shows_members = !copy.members.is_empty() || self.known.members().is_empty();
-        (copy.attributes.is_some() && shows_members) || self.may_be_too_new()
+        (copy.attributes.is_some() && shows_members) || self.may_be_too_new() || self.avoids_blind_put()
     }
 
     /// Whether the last read has lacked the resource, and a later one may still show it.
@@ -178,20 +188,30 @@ impl Situation<'_> {
     /// Completes `request`. A form that can erase needs a read first, so that it keeps what is not ours.
     fn send(&self, mut request: Request) -> Step {
         let Self { desired, known, tried, .. } = self;
-        let Some(copy) = &tried.copy else {
-            let needs_read = request.form.can_erase() || tried.was_outdated;
+        let needs_members = request.form.can_erase() && known.is_group();
+        let Some(copy) = tried.copy.as_ref().filter(|_| tried.has_full_copy || !needs_members) else {
+            // In an outage, the read ends the attempt before each member has got a request.
+            let may_be_outage = tried.refusals.iter().any(|(_, reply)| reply.answer == Answer::ServerError);
+            let needs_read =
+                request.form.can_erase() || tried.was_outdated || (may_be_outage && request.form.is_by_name());
             return if needs_read { Step::Read(Read::Resource { may_search: true }) } else { Step::Send(request) };
         };
 
+        if let Some(failure) = copy.failure.filter(|_| request.form.can_erase() && request.purpose != Purpose::Revoke) {
+            return Step::end(failure);
+        }
         if request.form.can_erase() && self.may_be_too_new() {
             return self.wait_for_reads(MAX_READ_LAG);
         }
         if request.form == Form::Put && copy.attributes.is_none() {
             request.attributes = known.differing(desired);
         }
-        if request.form.can_erase() && known.is_group() {
+        if needs_members {
             let progress = known.progress();
-            let ours = known.members().without(&known.members().without(&desired.members));
+            let ours = match request.purpose {
+                Purpose::ReplaceMembers => desired.members.clone(),
+                _ => known.members().without(&known.members().without(&desired.members)),
+            };
             let joiners = request.ids.without(known.keeps_access());
             // An old read may still show those who have left.
             let others = copy.members.without(known.keeps_access()).without(&progress.left);

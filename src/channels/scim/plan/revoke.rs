@@ -39,7 +39,8 @@ pub(super) fn next(situation: &Situation<'_>) -> Step {
     let lag = if next_form.is_none_or(Form::can_erase) { MAX_READ_LAG } else { USUAL_READ_LAG };
     // The backoff since the first 500 was the wait. If this is an outage, the next form fails without harm now.
     let may_lag = revocation.may_lag && waited < lag && answer != Answer::ServerError;
-    if let Some(next_form) = next_form.filter(|_| answer.is_about_form() && !may_lag) {
+    let is_ready = |form: &Form| !may_lag || revocation.accepted_forms.contains(form);
+    if let Some(next_form) = next_form.filter(|form| answer.is_about_form() && is_ready(form)) {
         return send(situation, next_form);
     }
 
@@ -121,7 +122,12 @@ fn send(situation: &Situation<'_>, form: Form) -> Step {
     if form.is_by_name() {
         let unasked = revocation.unasked(&request.ids);
         let is_continued = revocation.last == Some((form, Answer::Pending)) && !unasked.is_empty();
-        request.ids = situation.batch(form, if is_continued { &unasked } else { &request.ids });
+        let waiting = if is_continued { unasked } else { request.ids };
+
+        // Refusals of earlier leavers can end a form, so a new one comes first.
+        let new = waiting.without(&revocation.given_up);
+        let is_split = known.progress().batch_size.is_some();
+        request.ids = situation.batch(form, if is_split && !new.is_empty() { &new } else { &waiting });
     } else if !known.is_group() && form != Form::Delete {
         request.attributes.push(ACTIVE_ATTRIBUTE.to_owned());
     }

@@ -85,6 +85,7 @@ impl Attempt {
         let shown = Shown { resource, attributes, members: ids(members), ..Shown::default() };
         self.known.observe(&shown, &self.desired, self.now);
         self.tried.note_read(shown);
+        self.tried.has_full_copy = true;
 
         while let Step::Read(Read::User(id)) = self.step() {
             self.tried.users.insert(id, UserState::Present);
@@ -165,4 +166,33 @@ fn access_that_was_given_up_gets_one_form_and_no_wait() {
     attempt.send(Form::MemberFilter, "b", Answer::Accepted);
     attempt.read("a b");
     assert_eq!(attempt.step(), Step::End { outcome: GIVEN_UP, has_given_up: true });
+}
+
+#[test]
+fn a_whole_list_is_tried_before_each_of_many_joiners_is_refused_alone() {
+    let joiners: Vec<String> = (10..40).map(|number| format!("j{number}")).collect();
+    let mut attempt = Attempt::first(&format!("a b {}", joiners.join(" ")));
+
+    for size in [30, 20] {
+        attempt.send(Form::Add, &joiners[..size].join(" "), Answer::Refused);
+    }
+    for joiner in &joiners[..10] {
+        attempt.send(Form::Add, joiner, Answer::Refused);
+    }
+    attempt.read("a b");
+
+    attempt.send(Form::MemberList, &joiners.join(" "), Answer::Accepted);
+}
+
+#[test]
+fn an_outage_does_not_leave_a_group_at_one_member_for_each_request() {
+    let mut attempt = Attempt::first("a b c d e");
+    attempt.send(Form::Add, "c d e", Answer::ServerError);
+    attempt.read("a b");
+    attempt.send(Form::Add, "c", Answer::ServerError);
+
+    let mut attempt = attempt.later(60, "a b c d e");
+    attempt.read("a b");
+    attempt.send(Form::Add, "c", Answer::Accepted);
+    attempt.send(Form::Add, "d e", Answer::Accepted);
 }

@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 use super::host::{PEOPLE, Subject, subject_named};
 use super::quirks::Quirk::*;
 use super::quirks::Quirks;
-use super::store::{OWN_ATTRIBUTE, Resource, Store};
+use super::store::{OWN_ATTRIBUTE, OWN_MEMBER, Resource, Store};
 use super::{reads, writes};
 use crate::scim::front::Request;
 use support::SeededRng;
@@ -373,7 +373,9 @@ impl Destination {
         self.traffic.is_mixed |= !joiners.is_empty() || without_access(before) != without_access(after);
 
         // A stranger whose id is put into a group gets access that was meant for another.
-        let changed = joiners.iter().map(|id| &self.store.resources[*id]).chain((before != after).then_some(before));
+        let added =
+            joiners.iter().map(|id| &self.store.resources[*id]).filter(|user| !user.name().starts_with(OWN_MEMBER));
+        let changed = added.chain((before != after).then_some(before));
         let strangers = changed.filter(|resource| resource.subject.is_none());
         self.harm.changed_strangers.extend(strangers.map(|stranger| stranger.name().to_owned()));
 

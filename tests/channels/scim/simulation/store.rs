@@ -8,6 +8,8 @@ use super::host::Subject;
 
 /// The destination gives each new resource this attribute, which the host does not have.
 pub const OWN_ATTRIBUTE: &str = "costCenter";
+/// The start of the names of users whom the administrator has put into a group of the host's.
+pub const OWN_MEMBER: &str = "visitor";
 
 #[derive(Clone, PartialEq)]
 pub struct Resource {

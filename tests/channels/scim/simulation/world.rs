@@ -20,7 +20,7 @@ use super::quirks::Quirk;
 use super::reports::{Access, Reports};
 use super::sender::Sender;
 use super::stage::Stage;
-use super::store::{Resource, Store};
+use super::store::{OWN_MEMBER, Resource, Store};
 use super::story::{Step, Story};
 use crate::scim::front::{Behind, Request};
 
@@ -320,7 +320,7 @@ impl World<'_> {
                                       where 'members' = any (doubted_attributes) or unread_members is not null)";
         let is_being_repaired: bool = self.stage.fixture.database.scalar(marked).await;
 
-        let name = self.new_name("guest");
+        let name = self.new_name(OWN_MEMBER);
         let user = self.add_user(&name).unwrap();
         let mut destination = self.destination.lock().unwrap();
         let Some(there) = destination.store.resources.values_mut().find(|one| one.subject == Some(group)) else {
