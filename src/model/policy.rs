@@ -18,6 +18,9 @@ pub(crate) const MAIL_CHANNELS: &[&str] = &[super::names::EMAIL, super::names::A
 /// them. The trigger `deliveries_detach_failure` has the same list.
 pub(crate) const DETACHING_CHANNELS: &[&str] = &[super::names::SCIM, super::names::SSF_PUSH];
 
+/// In these channels, a new delivery wakes the head of its key. `postrider.sends_current_state` has the same list.
+pub(crate) const WAKING_CHANNELS: &[&str] = &[super::names::SCIM];
+
 pub(crate) const SIMPLE_CHANNEL_OWNER: &str = "provider";
 
 /// A channel's name and the rules that its deliveries follow.

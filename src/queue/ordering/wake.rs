@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use sqlx::PgConnection;
 
-use crate::model::names;
+use crate::model::policy::WAKING_CHANNELS;
 use crate::queue::rows::interval;
 use crate::queue::sql::{key_times, last_attempt};
 
@@ -20,7 +20,7 @@ const BUSY_HEAD_DELAY: Duration = Duration::from_millis(500);
 
 /// Makes the heads of a channel's woken keys due. It waits for no lock. Returns whether more wakes may be due.
 pub(in crate::queue) async fn wake_heads(connection: &mut PgConnection, channel: &str) -> Result<bool, sqlx::Error> {
-    if channel != names::SCIM {
+    if !WAKING_CHANNELS.contains(&channel) {
         return Ok(false);
     }
 
