@@ -159,6 +159,12 @@ fn choose_comparable(changes: &[OverdueChange]) -> BTreeSet<usize> {
     indexes.into_iter().take_while(is_within_limit).collect()
 }
 
+macro_rules! sampled_columns {
+    () => {
+        "id, owner, subject, status, created_at, last_error, payload, metadata, history, is_about_access, has_fault"
+    };
+}
+
 /// Samples the failures, and both ends of the line, because a leaver may come before or after a bulk change.
 ///
 /// In the statement, `$1` is the owner and `$2` limits each status. `$3` has the errors about access, and `$4` those
@@ -176,17 +182,20 @@ async fn read_overdue_changes(
                from postrider.deliveries d
               where d.channel = 'scim' and ($1::text is null or d.owner = $1)),
          sampled as (
-             select d.*,
+             select ", sampled_columns!(), ",
                     -- Two minutes are longer than a revocation waits for a destination's reads.
                     d.has_fault or d.created_at < statement_timestamp() - interval '2 min'
                     or d.owner in (select h.owner from postrider.delivery_holds h where h.channel = 'scim')
                     or exists (select from postrider.channels c where c.name = 'scim' and c.held_since is not null)
                         as is_overdue
-               from ((select * from unfinished where status = 'failed' order by is_about_access desc, status_since desc limit $2)
+               from ((select ", sampled_columns!(), " from unfinished
+                       where status = 'failed' order by is_about_access desc, status_since desc limit $2)
                       union all
-                     (select * from unfinished where status = 'pending' order by status_since limit $2 / 2)
+                     (select ", sampled_columns!(), " from unfinished
+                       where status = 'pending' order by status_since limit $2 / 2)
                       union all
-                     (select * from unfinished where status = 'pending' order by status_since desc limit $2 / 2)) d)
+                     (select ", sampled_columns!(), " from unfinished
+                       where status = 'pending' order by status_since desc limit $2 / 2)) d)
          select d.id as delivery, d.owner::uuid as destination, d.subject::uuid, d.created_at, d.last_error as error,
                 d.status = 'failed' as has_failed, d.is_about_access, d.has_fault, d.is_unread, d.external_id,
                 (d.payload #>> '{subject,kind}' = 'group') is true as is_group,
@@ -195,7 +204,7 @@ async fn read_overdue_changes(
                     as is_in_own_tables,
                 exists (select from sampled s group by s.status having count(distinct s.id) >= $2 and bool_or(s.is_overdue))
                     as is_sample_full
-           from (select distinct on (d.owner, d.subject) d.*,
+           from (select distinct on (d.owner, d.subject) ", sampled_columns!(), ", d.is_overdue,
                         max(d.payload ->> 'external_id') over same_subject as external_id,
                         bool_or(not exists (select from unnest(d.history) as h (entry)
                                              where ", attempt_field!("h.entry", error), " <> all ($4)))
@@ -257,7 +266,7 @@ async fn compare_with_own_tables(
 ) -> Result<Vec<AccessHolder>, sqlx::Error> {
     sqlx::query_as(
         "with judged as materialized (
-             select s.*, l.members || l.doubted_members as members,
+             select s.change, s.destination, s.subject, l.members || l.doubted_members as members,
                     not exists (select from postrider_identity.groups g where g.id = s.subject)
                     and not exists (select from postrider_identity.accounts a
                                      where a.id = s.subject

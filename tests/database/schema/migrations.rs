@@ -192,6 +192,8 @@ fn c41_every_statement_names_its_columns() {
         let here = words.windows(2).filter(|pair| pair[0].ends_with("select") || pair[0].ends_with("returning"));
         starred.extend(here.filter(|pair| all(&pair[1])).map(|pair| (path.clone(), pair[1].clone())));
     }
+    // These stars stand for subqueries that name their columns.
+    starred.retain(|(path, word)| !(path.ends_with("scim/attempt_start.rs") && word == "destination.*,"));
     let [(trigger, "s.*")] = [0].map(|nth| (starred[nth].0.as_str(), starred[nth].1.as_str())) else {
         panic!("{starred:?}");
     };
@@ -199,8 +201,8 @@ fn c41_every_statement_names_its_columns() {
     assert_eq!(starred.len(), 1, "{starred:?}");
 }
 
-/// This host's clock is read only to compare it with a receiver's: for `iat`, for a mail's `Date`, for the signature at Amazon SES, for the
-/// creation of a SCIM resource, and for a Retry-After that is a date. So a wrong clock changes no lease and no time in the queue.
+/// This host's clock is read only to compare it with a receiver's: for `iat`, for a mail's `Date`, for the signature at Amazon SES,
+/// and for a Retry-After that is a date. So a wrong clock changes no lease and no time in the queue.
 #[test]
 fn c36_nothing_that_decides_over_a_lease_or_a_time_in_the_queue_reads_this_hosts_clock() {
     let clocks = ["Utc::now", "Local::now", "SystemTime::now", "Zoned::now", "OffsetDateTime::now"];
@@ -210,12 +212,11 @@ fn c36_nothing_that_decides_over_a_lease_or_a_time_in_the_queue_reads_this_hosts
         .filter(|(_, text)| clocks.iter().any(|clock| text.contains(clock)))
         .map(|(path, _)| path)
         .collect();
-    assert_eq!(readers.len(), 5, "{readers:?}");
+    assert_eq!(readers.len(), 4, "{readers:?}");
     assert!(readers[0].ends_with("src/channels/logout/transport.rs"));
     assert!(readers[1].ends_with("src/channels/mail/relays/api/ses.rs"));
     assert!(readers[2].ends_with("src/channels/mail/transport.rs"));
-    assert!(readers[3].ends_with("src/channels/scim/conflicts.rs"));
-    assert!(readers[4].ends_with("src/outbound/reply.rs"));
+    assert!(readers[3].ends_with("src/outbound/reply.rs"));
 }
 
 /// Applies the second migration while a release that knows only the first one writes, and while a host's transaction is

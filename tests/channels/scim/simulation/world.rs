@@ -220,6 +220,12 @@ impl World<'_> {
         for difference in &comparison.differences {
             self.destination().note(format!("  {}", json!(difference)));
         }
+        // The sync names such a group to the operator, who must take it over.
+        let foreign = comparison.differences.iter().filter(|difference| difference.action == Action::Foreign);
+        let names: Vec<&String> = foreign.map(|difference| &difference.name).collect();
+        let named = self.host.groups.iter().filter(|(_, group)| names.contains(&&group.name));
+        self.allowances.subjects.extend(named.map(|(subject, _)| *subject));
+
         for gap in &comparison.gaps {
             self.destination().note(format!("  not compared: {gap}"));
         }
