@@ -50,9 +50,9 @@ pub fn can_patch(quirks: &Quirks, before: &Resource, after: &Resource) -> bool {
         let value = after.get(attribute);
         value == before.get(attribute) || (FEW_PATHS.contains(&attribute.as_str()) && !value.is_null())
     };
-    // A refused change of an address leaves no difference if none is stored.
-    let has_few_paths_only = !quirks.has(StoresNoAddresses) && attributes.all(is_patchable);
-    !quirks.has(HasNoPatch) && (!quirks.has(KnowsFewPaths) || has_few_paths_only)
+    // If no address is stored, the refused change of one leaves no difference.
+    let takes_all = !quirks.has(HasNoPatch) && !quirks.has(StoresNoAddresses);
+    takes_all && (!quirks.has(KnowsFewPaths) || attributes.all(is_patchable))
 }
 
 fn apply(quirks: &Quirks, resource: &mut Resource, op: &str, path: &str, value: &Value) {
