@@ -50,10 +50,13 @@ impl Known {
         let arrived = self.joiners(desired).filter(|id| shown.members.contains(id)).without(&self.progress.left);
         self.confirm_members(&arrived);
 
-        // A read without the leavers is newer than the removal by value, unless an earlier form has removed them.
+        // A read without the leavers is newer than the removal by value, if only that can have removed them.
         let absent = self.keeps_access.without(&shown.members);
-        let is_only_form = self.progress.revocation.accepted_forms.iter().all(|form| *form == Form::MemberValue);
-        let is_newer = shown.source == Source::Response || (absent == self.keeps_access && is_only_form);
+        let revocation = &mut self.progress.revocation;
+        revocation.was_leaver_shown |= absent != self.keeps_access;
+        let is_only_cause =
+            revocation.was_leaver_shown && revocation.accepted_forms.iter().all(|form| *form == Form::MemberValue);
+        let is_newer = shown.source == Source::Response || (absent == self.keeps_access && is_only_cause);
         self.settle_emptying(&if is_newer { shown.members.clone() } else { RemoteIds::default() });
 
         let are_reads_fresh = self.progress.are_reads_fresh(now);
@@ -125,6 +128,8 @@ impl Known {
         }
 
         let has_ended = match evidence {
+            // A proxy may have answered, and the read may be from an earlier disabling.
+            Evidence::TooEarly if revocation.needs_repeat() && !is_gone && !are_reads_fresh => was_disabled,
             Evidence::TooEarly => !revocation.asked.is_empty() || are_reads_fresh || was_disabled,
             Evidence::Hidden => !revocation.believed().is_empty(),
             Evidence::Remains => false,

@@ -70,6 +70,9 @@ pub(in crate::channels::scim) struct Revocation {
     /// The remaining access, as this attempt has seen it since its last request.
     #[serde(skip)]
     pub evidence: Option<Evidence>,
+    /// Whether this attempt has seen a leaver in the group.
+    #[serde(skip)]
+    pub was_leaver_shown: bool,
     /// Whether the id of a deleted resource may have passed to a stranger, who must get no request.
     #[serde(skip)]
     pub may_be_stranger: bool,

@@ -196,3 +196,14 @@ fn an_outage_does_not_leave_a_group_at_one_member_for_each_request() {
     attempt.send(Form::Add, "c", Answer::Accepted);
     attempt.send(Form::Add, "d e", Answer::Accepted);
 }
+
+#[test]
+fn a_read_that_never_had_the_leaver_does_not_show_that_a_removal_by_value_has_kept_the_others() {
+    let mut attempt = Attempt::first("a");
+    attempt.send(Form::MemberFilter, "b", Answer::Unsupported);
+    attempt.read("a");
+    attempt.send(Form::MemberValue, "b", Answer::Accepted);
+    attempt.read("a");
+
+    attempt.send(Form::Add, "a", Answer::Accepted);
+}

@@ -379,8 +379,10 @@ impl Destination {
         let strangers = changed.filter(|resource| resource.subject.is_none());
         self.harm.changed_strangers.extend(strangers.map(|stranger| stranger.name().to_owned()));
 
-        // No client can keep an attribute that it cannot read, if the change needs a PUT.
-        let is_unavoidable = self.quirks.has(IsWriteOnly) && !writes::can_patch(&self.quirks, before, after);
+        // No client can keep an attribute that it cannot read, if a refused PATCH leaves only a PUT.
+        let refuses_patches =
+            [HasNoPatch, KnowsFewPaths, StoresNoAddresses].into_iter().any(|quirk| self.quirks.has(quirk));
+        let is_unavoidable = self.quirks.has(IsWriteOnly) && refuses_patches;
         if before.get(OWN_ATTRIBUTE) != after.get(OWN_ATTRIBUTE) && !is_unavoidable {
             self.harm.erased_attributes.extend(before.subject);
         }

@@ -234,3 +234,10 @@ async fn a_retried_join_erases_no_member_whom_the_destination_hides() {
     let steps = [AddOwnMember("millers"), outage(Fault::Empty200, None, 100), Host(Join("cyd", "millers"))];
     assert_converges(&[IsWriteOnly], &steps).await;
 }
+
+#[tokio::test]
+async fn a_disabling_that_a_proxy_has_confirmed_is_not_proven_by_a_read_from_an_earlier_one() {
+    let earlier = [Host(Disable("cyd")), Pass(120), Host(Enable("cyd")), Pass(0)];
+    let steps = [outage(Fault::Empty200, Some(1), 5), Host(Disable("cyd"))];
+    assert_converges(&[ConfirmsWith204, ReadsLag(5)], &[&earlier[..], &steps].concat()).await;
+}

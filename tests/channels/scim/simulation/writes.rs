@@ -50,9 +50,7 @@ pub fn can_patch(quirks: &Quirks, before: &Resource, after: &Resource) -> bool {
         let value = after.get(attribute);
         value == before.get(attribute) || (FEW_PATHS.contains(&attribute.as_str()) && !value.is_null())
     };
-    // If no address is stored, the refused change of one leaves no difference.
-    let takes_all = !quirks.has(HasNoPatch) && !quirks.has(StoresNoAddresses);
-    takes_all && (!quirks.has(KnowsFewPaths) || attributes.all(is_patchable))
+    !quirks.has(HasNoPatch) && (!quirks.has(KnowsFewPaths) || attributes.all(is_patchable))
 }
 
 fn apply(quirks: &Quirks, resource: &mut Resource, op: &str, path: &str, value: &Value) {
