@@ -243,14 +243,9 @@ impl Provisioner<'_> {
         }
 
         // Some destinations accept a search by `externalId`, and never find anything.
-        let listing = self.peer.find_in_list(desired.subject, self.external_id(desired));
-        if !was_searched {
-            return listing.await;
-        }
-        // The list of a large destination would outlast each attempt.
-        match tokio::time::timeout(self.peer.client.total_timeout() / 4, listing).await {
-            Ok(Err(Outcome::Failed { .. })) | Err(_) => Ok(None),
-            Ok(found) => found,
+        match self.peer.find_in_list(desired.subject, self.external_id(desired)).await {
+            Err(Outcome::Failed { .. }) if was_searched => Ok(None),
+            found => found,
         }
     }
 
