@@ -1,12 +1,12 @@
 # The targets of daily work. `make help` prints their comments, and `make help-all` adds those of the included files.
 
-include scripts/settings.mk
+include scripts/make/settings.mk
 
 .PHONY: demo demo-live help help-all clean test test-long test-peers chaos lint api release-check manual openapi schema scorecard picture
 
 # The demo gets a database of its own, whatever the shell has set.
 UNSET_DATABASE = unset DATABASE_URL POSTRIDER_DATA POSTRIDER_SETTINGS CREDENTIALS_DIRECTORY
-DEMO_PROGRAM = "$$(scripts/target-folder.sh)/debug/postrider"
+DEMO_PROGRAM = "$$(scripts/make/target-folder.sh)/debug/postrider"
 
 ## Start: Show deliveries being made, on a PostgreSQL of its own. The first build takes a few minutes. A bare `make` does
 ## this.
@@ -23,7 +23,7 @@ demo-live: prerequisites
 
 ## Start: Print this list. help-all adds the benchmarks, the packaging and the single steps of the checks.
 help help-all:
-	@awk -f scripts/help.awk $(if $(filter help-all,$@),$(MAKEFILE_LIST),Makefile)
+	@awk -f scripts/make/help.awk $(if $(filter help-all,$@),$(MAKEFILE_LIST),Makefile)
 
 ## Start: Delete all builds.
 clean:
@@ -32,13 +32,13 @@ clean:
 ## Test: Test every feature with PostgreSQL alone. SIZE=full has full volumes and timers, and adds test-long's tests.
 ## STATEMENTS=yes names the SQL that no test has run. POSTGRES=14 takes that release of PostgreSQL.
 test: build-tests
-	@$(if $(POSTGRES),POSTRIDER_PG_BIN=$$(scripts/postgres-of-version.sh $(POSTGRES)) && export POSTRIDER_PG_BIN &&) \
+	@$(if $(POSTGRES),POSTRIDER_PG_BIN=$$(scripts/install/postgres-of-version.sh $(POSTGRES)) && export POSTRIDER_PG_BIN &&) \
 		POSTRIDER_PG_STATEMENTS=$(filter yes,$(STATEMENTS)) scripts/with-postgres.sh $(MAKE) --no-print-directory test-on-server
 
 # The examples in the documentation compile while these tests wait for their timers.
 ## Test: Run the slow tests and the examples in the documentation.
 test-long: build-tests
-	@scripts/with-postgres.sh scripts/meanwhile.sh test-docs $(RUN_TESTS) long
+	@scripts/with-postgres.sh scripts/make/meanwhile.sh test-docs $(RUN_TESTS) long
 
 ## Test: Run the tests that need third-party servers, frameworks or a browser, and install those.
 test-peers: build-tests peers patroni
@@ -65,7 +65,7 @@ api: compare-interfaces
 ## the steps, and each can run alone.
 release-check:
 	@set --; while read -r step; do case $$step in [a-z]*) set -- "$$@" "$$step";; esac; done <.ci/release-steps; \
-		exec env -u NEXTEST_TEST_THREADS -u RUST_TEST_THREADS scripts/run-steps.sh --keep-going "$$@"
+		exec env -u NEXTEST_TEST_THREADS -u RUST_TEST_THREADS scripts/make/run-steps.sh --keep-going "$$@"
 
 ## Renew generated files: the tables of docs/cli.md and the lists of docs/errors.md, after a change of a flag or a kind
 ## of error.
@@ -91,4 +91,4 @@ picture: prerequisites peers
 	@$(BUILD_PROGRAM)
 	$(UNSET_DATABASE); target/peers/bin/python -B tests/peers/admin/readme_picture.py $(DEMO_PROGRAM) docs/admin.png
 
-include tests/tests.mk scripts/checks.mk benches/benches.mk packaging/packaging.mk
+include tests/tests.mk scripts/make/checks.mk benches/benches.mk packaging/packaging.mk

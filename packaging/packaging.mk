@@ -7,15 +7,15 @@
 PROCESSOR =
 DIST_FOLDER = target/dist$(if $(PROCESSOR),-$(PROCESSOR))
 # docs/install.md describes the files.
-BUILT_PROGRAM = $(if $(PROGRAM),echo "$(PROGRAM)",scripts/build-program.sh $(PROCESSOR))
+BUILT_PROGRAM = $(if $(PROGRAM),echo "$(PROGRAM)",scripts/dist/build-program.sh $(PROCESSOR))
 ## Pack: Build the files of a release in target/dist, with an optimised program. This takes long. PROGRAM=FILE packs a built
 ## program. PROCESSOR=aarch64 builds the archive, the wheels and the npm tarballs for Arm, in target/dist-aarch64.
 dist:
-	@program=$$($(BUILT_PROGRAM)) && rm -rf $(DIST_FOLDER) && scripts/dist.sh "$$program" $(DIST_FOLDER)
+	@program=$$($(BUILT_PROGRAM)) && rm -rf $(DIST_FOLDER) && scripts/dist/dist.sh "$$program" $(DIST_FOLDER)
 
 ## Pack: Build only the Debian package, the OCI image, or the wheels and npm tarballs, in target/package. PROGRAM=FILE packs a built program.
 deb image packages:
-	@program=$$($(BUILT_PROGRAM)) && scripts/dist.sh "$$program" target/package $(subst packages,python node,$@)
+	@program=$$($(BUILT_PROGRAM)) && scripts/dist/dist.sh "$$program" target/package $(subst packages,python node,$@)
 
 # test-install packages the crates of the last commit. From the packages and from a git URL alike, outside the checkout, it
 # installs the program and builds the README's example, and each must deliver. Conda provides glibc 2.28 for test-dist.
@@ -25,7 +25,7 @@ test-install: prerequisites test-dist test-libraries test-released-packages
 	scripts/with-postgres.sh python3 tests/install/run.py
 ## Test an installation: Deliver with each file of `make dist`, and follow the quick starts. It needs micromamba or conda.
 test-dist: prerequisites peers dist
-	@scripts/install-old-glibc.sh
+	@scripts/install/old-glibc.sh
 	scripts/with-postgres.sh python3 -B tests/install/files.py target/dist
 	target/peers/bin/python tests/channels/interop/packages/try_quick_starts.py target/dist
 
@@ -49,21 +49,21 @@ test-released-packages: prerequisites peers
 
 ## Test an installation: Run the manual's code for Rails and Laravel with the distribution's packages. Takes PROGRAM=FILE.
 test-rails-laravel: prerequisites
-	@scripts/install-rails-laravel.sh
+	@scripts/install/rails-laravel.sh
 	$(if $(PROGRAM),,$(BUILD_PROGRAM))
 	PYTHONPATH=tests/rolling_upgrade \
 		scripts/with-postgres.sh python3 -B tests/install/rails_laravel.py $(or $(PROGRAM),target/debug/postrider)
 
 ## Test an installation: Build the files for Arm, and run the demo from the archive under QEMU. Takes PROGRAM=FILE.
 test-aarch64: prerequisites
-	@scripts/install-dist-tools.sh aarch64
+	@scripts/install/dist-tools.sh aarch64
 	$(MAKE) --no-print-directory dist PROCESSOR=aarch64
 	python3 -B tests/install/aarch64.py target/dist-aarch64
 
 ## Test an installation: Build the Dockerfile with buildah, deliver an e-mail from the image, and check the compose file.
 ## Needs root or sudo, and micromamba, mamba or conda.
 test-dockerfile: prerequisites
-	@scripts/install-compose.sh
+	@scripts/install/compose.sh
 	tests/install/build-image.sh
 	scripts/with-postgres.sh python3 -B tests/install/container.py
 
@@ -71,6 +71,6 @@ test-dockerfile: prerequisites
 ## Test an installation: Install and upgrade the Helm chart, and deliver. Needs micromamba, mamba or conda. Takes
 ## PROGRAM=FILE.
 test-chart: prerequisites peers
-	@scripts/install-kubernetes.sh
+	@scripts/install/kubernetes.sh
 	$(if $(PROGRAM),,$(BUILD_PROGRAM))
 	scripts/with-postgres.sh python3 -B tests/chart/run.py $(or $(PROGRAM),target/debug/postrider)

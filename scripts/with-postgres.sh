@@ -9,7 +9,7 @@
 set -euo pipefail
 
 binaries=$("$(dirname "$0")/find-postgres.sh") || {
-    echo "with-postgres.sh: no PostgreSQL server found; run scripts/install-prerequisites.sh" >&2
+    echo "with-postgres.sh: no PostgreSQL server found; run scripts/install/prerequisites.sh" >&2
     exit 1
 }
 # Keep the path short, because the path of a socket may have only 107 bytes.
@@ -98,7 +98,7 @@ else
     # Otherwise each session loads the language of Postrider's functions.
     settings+=(-c shared_preload_libraries=plpgsql)
     if [ -n "${POSTRIDER_PG_STATEMENTS:-}" ]; then
-        # For check-statements.py. Each test's database has entries of its own.
+        # For scripts/check/statements.py. Each test's database has entries of its own.
         settings+=(-c "shared_preload_libraries=plpgsql,pg_stat_statements" -c pg_stat_statements.max=200000)
         settings+=(-c pg_stat_statements.track_utility=off -c pg_stat_statements.save=off)
     fi

@@ -5,11 +5,11 @@
 
 ## Part of test.
 prerequisites:
-	@scripts/install-prerequisites.sh
+	@scripts/install/prerequisites.sh
 
 ## Test: Only install the programs of test-peers, and mdbook.
 peers:
-	@scripts/install-test-peers.sh
+	@scripts/install/test-peers.sh
 
 ## Part of test.
 build-tests: prerequisites
@@ -17,7 +17,7 @@ build-tests: prerequisites
 
 ## Test: Build the tests, and meanwhile install the programs of test-peers.
 build-and-install: prerequisites
-	@scripts/meanwhile.sh patroni $(MAKE) --no-print-directory build-tests
+	@scripts/make/meanwhile.sh patroni $(MAKE) --no-print-directory build-tests
 
 ## Part of test-long.
 test-docs:
@@ -26,18 +26,18 @@ test-docs:
 ## Part of test.
 test-on-server:
 	@$(RUN_TESTS) $(if $(filter full,$(SIZE)),short-and-long,short)
-	@$(if $(filter yes,$(STATEMENTS)),scripts/check-statements.py)
+	@$(if $(filter yes,$(STATEMENTS)),scripts/check/statements.py)
 
 # test-drivers prints the table of drivers and rules of docs/rust-tasks.md. It builds the library once more, with a host's
 # features.
 DRIVERS = $(CARGO_FLAGS) --manifest-path tests/drivers/Cargo.toml
-RUN_DRIVERS = scripts/with-postgres.sh $(CARGO) run --target-dir "$$(scripts/target-folder.sh)"
+RUN_DRIVERS = scripts/with-postgres.sh $(CARGO) run --target-dir "$$(scripts/make/target-folder.sh)"
 ## Test: Run the manual's lines for each Rust driver, in its oldest and newest release, and for lettre, actix and Rocket.
 test-drivers: prerequisites
-	@scripts/install-libpq.sh
+	@scripts/install/libpq.sh
 	$(RUN_DRIVERS) $(DRIVERS)
 	@# The copy lies as deep as the original, so that its relative paths hold.
-	scripts/oldest.py tests/drivers target/oldest-drivers sqlx08 tokio-postgres diesel diesel-async sea-orm
+	scripts/check/oldest.py tests/drivers target/oldest-drivers sqlx08 tokio-postgres diesel diesel-async sea-orm
 	$(RUN_DRIVERS) --locked --manifest-path target/oldest-drivers/Cargo.toml
 
 # test-postgres skips simulations without a database, and the tests of third-party programs. Django 6.1 even refuses PostgreSQL 14.
@@ -50,7 +50,7 @@ OF_THIRD_PARTIES = test(/^(interop|patroni|manual::packages|web::(admin::jobs|ap
 test-postgres-18: VERSION = 18
 ## Test: Run the tests on another release of PostgreSQL, such as VERSION=14.
 test-postgres test-postgres-18: build-tests peers patroni
-	binaries=$$(scripts/postgres-of-version.sh $(VERSION)) && \
+	binaries=$$(scripts/install/postgres-of-version.sh $(VERSION)) && \
 		POSTRIDER_PG_BIN="$$binaries" scripts/with-postgres.sh $(RUN_TESTS) all -E 'not ($(SIMULATED) | $(OF_THIRD_PARTIES))'
 
 ## Test: Test with Apache and mod_auth_openidc, Postfix, Exim, OpenSMTPD, five SCIM servers and applications in Node.js.
@@ -67,7 +67,7 @@ mail-servers: prerequisites peers
 
 ## Test under faults: Fuzz the parsers of peers' input. SECONDS=600 runs longer. Needs a nightly compiler.
 fuzz:
-	scripts/fuzz.sh $(or $(SECONDS),20)
+	scripts/test/fuzz.sh $(or $(SECONDS),20)
 
 mutants: export POSTRIDER_TEST_WITHOUT_PEERS = yes
 ## Test under faults: Plant a sample of small faults in the code, and name those that the tests miss. SEED=2 draws another
@@ -90,7 +90,7 @@ failovers: prerequisites patroni
 
 ## Part of failovers.
 patroni: peers
-	@scripts/install-patroni.sh
+	@scripts/install/patroni.sh
 
 ## Test under faults: Check that the real channels make progress. SEEDS=100 takes some eight minutes on two cores.
 ## SEED=17,36 repeats those seeds.
@@ -109,6 +109,6 @@ rolling-upgrade: FROM = 425a3316
 ## NEW=FILE take built programs.
 rolling-upgrade: prerequisites
 	$(if $(NEW),,$(BUILD_PROGRAM))
-	@old=$$($(if $(OLD),echo "$(OLD)",scripts/build-commit.sh "$(FROM)")) && \
+	@old=$$($(if $(OLD),echo "$(OLD)",scripts/test/build-commit.sh "$(FROM)")) && \
 		PYTHONPATH=tests/chart:benches/capacity POSTRIDER_PG_DURABLE=yes \
 		scripts/with-postgres.sh python3 -B tests/rolling_upgrade/run.py "$$old" "$(or $(NEW),target/debug/postrider)"

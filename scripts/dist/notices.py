@@ -22,7 +22,9 @@ def main(target: str) -> None:
     crates_by_text: defaultdict[str, list[str]] = defaultdict(list)
     for package in packages:
         if package["source"] and (package["name"], package["version"]) in linked:
-            files = sorted(path for path in Path(package["manifest_path"]).parent.glob("*") if is_licence(path))
+            folder = Path(package["manifest_path"]).parent
+            # A crate that wraps a C library may have the licence only in that library's folder.
+            files = sorted(filter(is_licence, folder.glob("*"))) or sorted(filter(is_licence, folder.glob("*/*")))
             files = [file for path in files for file in (sorted(path.iterdir()) if path.is_dir() else [path])]
             texts = [file.read_text(encoding="utf-8", errors="replace").strip() for file in files]
             for text in texts or [f"The crate has no licence file. Its manifest names {package['license']}."]:

@@ -97,7 +97,7 @@ def is_within(span: dict[str, Any], mutant: Mutant) -> bool:
 
 def build(mutants: list[Mutant], binaries: set[str]) -> Build:
     write_copy(mutants)
-    target = Path(subprocess.check_output(["scripts/target-folder.sh"], text=True).strip()).absolute()
+    target = Path(subprocess.check_output(["scripts/make/target-folder.sh"], text=True).strip()).absolute()
     command = [CARGO, "test", "--locked", "--workspace", "--no-run", "--message-format=json", f"--target-dir={target}"]
     command += ["--lib", *(f"--test={binary}" for binary in sorted(binaries) if binary not in LIBRARIES)]
     # Cargo keeps our crates apart for each wrapper. So this build shares only the dependencies with `make test`.

@@ -3,7 +3,7 @@
 # engine and no image registry: debootstrap and this machine's Rust stand in for the two public base images.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-. scripts/apt.sh
+. scripts/install/apt.sh
 folder=$PWD/target/containers
 release=$(sed -n 's/^ARG DEBIAN_IMAGE=debian:\([a-z]*\).*/\1/p' Dockerfile)
 debian=debian-stand-in:$release
