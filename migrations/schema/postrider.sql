@@ -156,8 +156,7 @@ CREATE TABLE postrider.deliveries (
     lapsed_leases       smallint NOT NULL DEFAULT 0,
     -- The place in the order of claims. Unlike due_at, it stays during a lease. Set both to reschedule by hand.
     ready_at            timestamptz NOT NULL DEFAULT statement_timestamp(),
-    -- With a claim token: the attempt counts for a limit over all replicas. If not claimable: an older release moved it
-    -- into a lane.
+    -- With a claim token: the attempt counts for a limit over all replicas.
     parked              boolean NOT NULL DEFAULT false,
     -- A small object of the host's own, for operators to read. Never a secret.
     metadata            jsonb,
@@ -214,7 +213,7 @@ CREATE UNIQUE INDEX deliveries_dedup ON postrider.deliveries (channel, dedup_key
 CREATE INDEX deliveries_due ON postrider.deliveries (channel, ready_at) WITH (deduplicate_items=off)
     WHERE status = 'pending' AND claimable;
 
--- Counts an owner's attempts over all replicas, and finds deliveries that 0.1.0 parked.
+-- Counts an owner's attempts over all replicas.
 CREATE INDEX deliveries_in_lanes ON postrider.deliveries (channel, owner, claimable, ready_at) WITH (deduplicate_items=off)
     WHERE status = 'pending' AND parked;
 
@@ -308,8 +307,6 @@ CREATE TABLE postrider.delivery_holds (
     held_since   timestamptz NOT NULL DEFAULT statement_timestamp(),
     -- The author. Null if the hold is probed.
     held_by      text,
-    -- Unused. Replicas of 0.3.0 still write it.
-    is_soft      boolean NOT NULL DEFAULT false,
     -- operator, customer or automatic.
     kind         text NOT NULL DEFAULT 'operator',
     -- One delivery at a time tests the receiver, and a success ends the hold. The others go on ageing.
@@ -359,18 +356,12 @@ CREATE TABLE postrider.delivery_lanes (
     tokens_at            timestamptz NOT NULL DEFAULT statement_timestamp(),
     -- When the last hold ended that was not probed. Ages count from then.
     released_at          timestamptz,
-    -- Unused.
-    held                 boolean NOT NULL DEFAULT false,
     -- Attempts in a row that its receiver did not answer, or answered with "later".
     failures             integer NOT NULL DEFAULT 0,
     -- The attempts that have tested the receiver during an automatic hold.
     probes               smallint NOT NULL DEFAULT 0,
     -- When the last hold of an operator ended.
     operator_released_at timestamptz,
-    -- Only replicas of 0.5.0 use it, for the next retry of a paused owner.
-    next_retry_at        timestamptz,
-    -- Only replicas of 0.5.0 use it, for the hash of a destination that gets only probes.
-    dead_destination     integer,
     PRIMARY KEY (channel, owner)
 ) WITH (fillfactor=50, autovacuum_vacuum_scale_factor=0.02, autovacuum_vacuum_threshold=1000);
 
@@ -426,10 +417,6 @@ CREATE TABLE postrider.delivery_releases (
 
 CREATE INDEX delivery_releases_due ON postrider.delivery_releases (due_at, id);
 
--- Empty. The audit of 0.3.0 expects it.
-CREATE UNIQUE INDEX delivery_releases_guards ON postrider.delivery_releases (channel, ordering_key)
-    WHERE due_at > '-infinity';
-
 -- The postponed ends of one key. The last column marks those that change the deliveries behind them.
 CREATE INDEX delivery_releases_of_keys ON postrider.delivery_releases (channel, ordering_key, (restarts_ages OR held_until > '-infinity'))
     WHERE due_at = '-infinity';
@@ -476,6 +463,10 @@ CASE
     WHEN is_act OR (kind = ANY (ARRAY['delivery_retried', 'delivery_cancelled', 'deliveries_retried', 'deliveries_cancelled', 'deliveries_made_due', 'deliveries_moved', 'owner_held', 'owner_released', 'channel_held', 'channel_released'])) THEN strpos(payload::text, '@') > 0
     ELSE NULL::boolean
 END;
+
+-- Finds where and when the access of an account has ended.
+CREATE INDEX events_of_ended_access ON postrider.events ((payload ->> 'account_id'))
+    WHERE kind = 'access_ended';
 
 -- The acts of operators. Early releases wrote the listed kinds without is_act.
 CREATE INDEX events_of_operators ON postrider.events (recorded_at, id)
@@ -574,7 +565,7 @@ CREATE TABLE postrider.postponed_cancels (
 
 -- The applied files of migrations/queue.
 CREATE TABLE postrider.queue_migrations (
-    -- Numbers after 39 have a minus sign, because a host of 0.3.0 does not start if it finds a higher one.
+    -- Numbers after 39 have a minus sign.
     version        bigint NOT NULL,
     description    text NOT NULL,
     installed_on   timestamptz NOT NULL DEFAULT now(),

@@ -305,6 +305,19 @@ CREATE INDEX recoveries_of_account ON postrider_identity.recoveries (account_id)
 
 CREATE INDEX recoveries_of_address ON postrider_identity.recoveries (address_id);
 
+-- The groups of each assigned destination. The row of a removed group stays until an attempt has seen the removal.
+CREATE TABLE postrider_identity.scim_assignments (
+    destination_id    uuid NOT NULL,
+    group_id          uuid NOT NULL,
+    -- A later group with the same id may be another tenant's, so the row counts only for the group of this time.
+    group_created_at  timestamptz NOT NULL,
+    -- The id by which the host names the group.
+    group_external_id text NOT NULL,
+    PRIMARY KEY (destination_id, group_id),
+    UNIQUE (group_id, destination_id),
+    FOREIGN KEY (destination_id) REFERENCES postrider_identity.scim_destinations(id) ON DELETE CASCADE
+);
+
 -- The accounts and groups that a POST may have created at a destination, and that have no link.
 CREATE TABLE postrider_identity.scim_creations (
     destination_id uuid NOT NULL,
@@ -317,28 +330,31 @@ CREATE TABLE postrider_identity.scim_creations (
     FOREIGN KEY (destination_id) REFERENCES postrider_identity.scim_destinations(id) ON DELETE CASCADE
 );
 
+CREATE INDEX scim_creations_by_subject ON postrider_identity.scim_creations (subject);
+
 -- The SCIM servers that get the accounts and groups.
 CREATE TABLE postrider_identity.scim_destinations (
-    id         uuid NOT NULL,
-    name       text NOT NULL,
-    base_url   text NOT NULL,
+    id          uuid NOT NULL,
+    name        text NOT NULL,
+    base_url    text NOT NULL,
     -- Names the value of the Authorization header, as file:NAME or env:NAME. The value itself is stored nowhere.
-    secret     text NOT NULL,
-    -- Only 0.1.0 set it to paused. A pause is now a row in postrider.delivery_holds.
-    status     text NOT NULL DEFAULT 'enabled',
+    secret      text NOT NULL,
     -- Whether it takes PATCH, as its ServiceProviderConfig says; null: not asked yet.
-    patches    boolean,
-    created_at timestamptz NOT NULL DEFAULT statement_timestamp(),
+    patches     boolean,
+    created_at  timestamptz NOT NULL DEFAULT statement_timestamp(),
     -- Set by an operator; null: as the column patches says.
-    method     text,
+    method      text,
+    -- Whether it gets only its groups in scim_assignments, even if none is left. Otherwise it gets everyone.
+    is_assigned boolean NOT NULL DEFAULT false,
     PRIMARY KEY (id),
     UNIQUE (name),
     CHECK (base_url ~~ 'https://%' OR base_url ~ '^http://(([a-z0-9_-]+[.])*localhost|127([.][0-9]+){3}|\[::1\])(:[0-9]+)?/'),
     CHECK (method = ANY (ARRAY['patch', 'put'])),
     CHECK (name <> ''),
-    CHECK (secret ~ '^[a-z]{1,20}:[A-Za-z0-9_-][A-Za-z0-9_.-]{0,99}$'),
-    CHECK (status = ANY (ARRAY['enabled', 'paused']))
+    CHECK (secret ~ '^[a-z]{1,20}:[A-Za-z0-9_-][A-Za-z0-9_.-]{0,99}$')
 );
+
+CREATE INDEX scim_destinations_by_assignment ON postrider_identity.scim_destinations (is_assigned, id);
 
 -- The accounts and groups that a destination has. A row outlives its account, because the deletion needs remote_id.
 CREATE TABLE postrider_identity.scim_links (
@@ -372,6 +388,8 @@ CREATE TABLE postrider_identity.scim_links (
 
 CREATE INDEX scim_links_by_remote_id ON postrider_identity.scim_links (destination_id, remote_id);
 
+CREATE INDEX scim_links_by_subject ON postrider_identity.scim_links (subject);
+
 -- The groups to search for a user who is enabled again.
 CREATE INDEX scim_links_of_groups ON postrider_identity.scim_links (destination_id)
     WHERE kind = 'group';
@@ -379,6 +397,17 @@ CREATE INDEX scim_links_of_groups ON postrider_identity.scim_links (destination_
 -- The groups to send again when a member's account arrives.
 CREATE INDEX scim_links_with_missing_members ON postrider_identity.scim_links (destination_id)
     WHERE missing <> '{}'::uuid[];
+
+-- The assigned groups in which the last attempt for each account found it. A group's attempt compares its members with
+-- these.
+CREATE TABLE postrider_identity.scim_seen_members (
+    destination_id uuid NOT NULL,
+    group_id       uuid NOT NULL,
+    account_id     uuid NOT NULL,
+    PRIMARY KEY (destination_id, group_id, account_id),
+    UNIQUE (account_id, destination_id, group_id),
+    FOREIGN KEY (destination_id) REFERENCES postrider_identity.scim_destinations(id) ON DELETE CASCADE
+);
 
 -- The sessions of the reference domain.
 CREATE TABLE postrider_identity.sessions (

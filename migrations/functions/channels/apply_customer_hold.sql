@@ -20,10 +20,16 @@ begin
     select h.held_by into author
       from postrider.delivery_holds h
      where h.channel = 'webhook' and h.owner = of_customer and h.kind = 'operator';
+    -- One endpoint has statements of its own, because a plan for both cases would read the whole customer for each row of an
+    -- import. Planner hint: `is true` rules out the index by customer.
     if not found then
-        endpoints := array(
-            select h.owner from postrider.delivery_holds h
-             where h.customer = of_customer and (only_endpoint is null or h.owner = only_endpoint::text));
+        if only_endpoint is null then
+            endpoints := array(select h.owner from postrider.delivery_holds h where h.customer = of_customer);
+        else
+            endpoints := array(
+                select h.owner from postrider.delivery_holds h
+                 where h.channel = 'webhook' and h.owner = only_endpoint::text and (h.customer = of_customer) is true);
+        end if;
         return case when endpoints = '{}' then endpoints else postrider.release_owners('webhook', endpoints) end;
     end if;
 
@@ -32,9 +38,12 @@ begin
         return '{}';
     end if;
 
-    endpoints := array(
-        select e.id::text from postrider.webhook_endpoints e
-         where e.owner = of_customer and (only_endpoint is null or e.id = only_endpoint));
+    if only_endpoint is null then
+        endpoints := array(select e.id::text from postrider.webhook_endpoints e where e.owner = of_customer);
+    else
+        endpoints := array(
+            select e.id::text from postrider.webhook_endpoints e where e.id = only_endpoint and (e.owner = of_customer) is true);
+    end if;
     return postrider.hold_with_customer('webhook', of_customer, endpoints, author, is_recheck);
 end
 $$;

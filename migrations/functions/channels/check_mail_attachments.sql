@@ -27,13 +27,13 @@ begin
             raise exception 'postrider: the filename of attachment number % is empty, too long or not one line', nth
                 using errcode = 'invalid_parameter_value', hint = 'Pass 1 to 255 bytes without a control character.';
         end if;
-        if nullif(one ->> 'content_type', '') collate "C" !~ format('^%1$s/%1$s( *; *%1$s=(%1$s|"[ !#-:<-[^-~]*"))*$', token)
-           or octet_length(one ->> 'content_type') > 200 then
+        if octet_length(one ->> 'content_type') > 200
+           or nullif(one ->> 'content_type', '') collate "C" !~ format('^%1$s/%1$s( *; *%1$s=(%1$s|"[ !#-:<-[^-~]*"))*$', token) then
             raise exception 'postrider: the content_type of attachment number % is not a media type', nth
                 using errcode = 'invalid_parameter_value',
                       hint = 'Pass up to 200 bytes, such as application/pdf or text/calendar; method=REQUEST.';
         end if;
-        if one ->> 'content_id' collate "C" !~ '^[!-;=?-~]{0,200}$' then
+        if octet_length(one ->> 'content_id') > 200 or one ->> 'content_id' collate "C" !~ '^[!-;=?-~]{0,200}$' then
             raise exception 'postrider: the content_id of attachment number % is malformed', nth
                 using errcode = 'invalid_parameter_value',
                       hint = 'Pass what follows cid: in the HTML, such as logo. Use up to 200 ASCII characters without <, > or a space.';

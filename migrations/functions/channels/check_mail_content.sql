@@ -23,7 +23,7 @@ begin
     elsif sealed is not null then
         is_one_kind := num_nonnulls(subject, text, html, reply_to, language, attachments) = 0
             and (fields is null or template is not null)
-            -- Hosts of earlier releases repeat these two headers of a sealed MIME message. They are ignored.
+            -- Hosts of 0.11.0 repeat these two headers of a sealed MIME message. They are ignored.
             and case when jsonb_typeof(headers) = 'object' then headers - '{From,Sender}'::text[] = '{}' else headers is null end;
     elsif template is not null then
         is_one_kind := coalesce(subject, text, html) is null;

@@ -9,10 +9,11 @@ create or replace function postrider.erase(
 )
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
+    set enable_bitmapscan = on
 as $$
 declare
     named     text := nullif(account, '');
-    mailbox   text := nullif(btrim(address, E' \t\r\n'), '');
+    mailbox   text;
     -- The subjects of the person's deliveries. Some hosts use the address as one.
     names     text[];
     mailboxes text[];
@@ -32,6 +33,11 @@ begin
         select r.erased, r.remaining into erased, remaining from postrider.erase(account collate "default", address, channels) r;
         return;
     end if;
+    if greatest(octet_length(account), octet_length(address)) > 8192 then
+        raise exception 'postrider: the account or the address for erase has over 8192 bytes'
+            using errcode = 'invalid_parameter_value', hint = 'Pass the id of one account, one address or both.';
+    end if;
+    mailbox := nullif(btrim(address, E' \t\r\n'), '');
     if coalesce(named, mailbox) is null or mailbox !~ '^[^<>]+@[^<>[:space:],]+$' then
         raise exception 'postrider: erase needs an account, an address or both'
             using errcode = 'invalid_parameter_value', hint = 'Pass the address without a name, as ada@example.com.';
@@ -78,8 +84,11 @@ begin
          cross join unnest(postrider.lower_forms(e.address)) as f (form)
          cross join lateral (select min(n.verified_at) from postrider_identity.email_addresses n
                               where lower(n.address) = any (postrider.lower_forms(e.address)) and n.account_id <> e.account_id
-                                and n.verified_at > e.verified_at) as taken (since)
-         where e.verified_at is not null and e.removed_at is not null and e.account_id = any (accounts);
+                                and n.verified_at > e.verified_at
+                                -- Planner hint: this is always true. Each side has the condition of one index on the address.
+                                and (n.verified_at is not null and n.removed_at is null or n.removed_at is not null)) as taken (since)
+         -- Planner hint: `is true` rules out the index of all former addresses.
+         where (e.verified_at is not null and e.removed_at is not null) is true and e.account_id = any (accounts);
         select names || p.ids, mailboxes || p.addresses, cardinality(p.ids) > 0 into names, mailboxes, has_account
           from postrider_identity.erase_accounts(postrider.account_id(named), mailbox) as p (ids, addresses);
         -- Announcements have gone with their account.
@@ -183,8 +192,8 @@ begin
           from postrider.deliveries d
          where d.id = any (ids) and (d.channel = 'email' and d.status = 'pending') is true
            and d.metadata -> 'delay_seconds' is null
-           and not exists (select from postrider.delivery_holds h
-                            where h.channel = 'email' and h.owner = d.owner and not h.is_probed));
+           -- Planner hint: unlike `not exists`, this is always a look-up by the key.
+           and (select h.is_probed from postrider.delivery_holds h where h.channel = 'email' and h.owner = d.owner) is not false);
     if cardinality(goodbyes) > 0 then
         ids := array(select unnest(ids) except select unnest(goodbyes));
         -- Her addresses have gone with her account, so a later call can find this mail only by its subject.

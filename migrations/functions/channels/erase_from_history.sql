@@ -61,7 +61,8 @@ begin
         get diagnostics changed = row_count;
         skipped := skipped + cardinality(ids) - changed;
 
-        -- These tables are small, so they need no index. The last is missing without the identity schema.
+        -- These tables grow with operators' work, and not with accounts or deliveries, so they have no index for this.
+        -- The last is missing without the identity schema.
         for place in
             select p.name, p.author, p.since
               from (values ('postrider.channels', 'held_by', 'held_since'),

@@ -1,13 +1,15 @@
 -- The address in `ada@example.com` or `Ada <ada@example.com>`, or null if the text is neither. EmailAddress::parse_with_name
 -- has the same rules in Rust. Only Rust has Unicode's tables, so it can still refuse an international domain.
 --
+-- A text of over 8192 bytes is refused unread, because the steps below take forty times its size in memory.
+--
 -- The result lacks the invisible characters that come along when an address is copied from a page: soft hyphens, zero-width spaces,
 -- word joiners, byte-order marks and marks of direction. U+200C and U+200D stay, because Persian needs them.
 create or replace function postrider.mail_address(typed text) returns text
     language plpgsql immutable strict parallel safe set search_path = pg_catalog, pg_temp
 as $$
 declare
-    address    text := btrim(typed, E' \t\r\n');
+    address    text := case when octet_length(typed) <= 8192 then btrim(typed, E' \t\r\n') end;
     domain     text;
     local_part text;
     literal    text;

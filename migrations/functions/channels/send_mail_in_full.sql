@@ -144,7 +144,7 @@ begin
 
     if bulk then
         channel := postrider.channel_of_bulk_mail();
-        -- This tells it from the mail that 0.3.0 put into that channel for its size alone.
+        -- A bulk cancel by 0.11.0 leaves out large mail that lacks this mark.
         if body is not null then
             message := message || '{"bulk": true}';
         end if;
@@ -166,7 +166,7 @@ begin
     if not is_single then
         delay := postrider.schedule(channel, least(coalesce(delay, interval '0'), interval '3599 days'), max_age) - statement_timestamp();
         if delay > interval '0' then
-            -- For the mail's Date. Replicas of 0.5.0 would refuse a new member of the payload.
+            -- For the mail's Date. Replicas of 0.11.0 would refuse a new member of the payload.
             metadata := coalesce(metadata, '{}') || jsonb_build_object('delay_seconds', date_part('epoch', delay)::bigint);
         end if;
     end if;

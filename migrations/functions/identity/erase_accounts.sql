@@ -3,6 +3,7 @@
 create or replace function postrider_identity.erase_accounts(account uuid, mailbox text, out names text[], out mailboxes text[])
     language plpgsql volatile set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
+    set enable_bitmapscan = on
 as $$
 declare
     accounts uuid[];
@@ -33,7 +34,10 @@ begin
                         where e.account_id = any (accounts) and e.verified_at is not null and e.removed_at is null);
     perform postrider_identity.purge_account(a.id) from unnest(accounts) as a (id);
     -- Other accounts may have had these addresses, or have asked for them.
-    delete from postrider_identity.email_addresses e where lower(e.address) = any (mailboxes || forms);
+    delete from postrider_identity.email_addresses e
+     where lower(e.address) = any (mailboxes || forms)
+       -- Planner hint: this is always true. Each side has the condition of one index on the address.
+       and (e.verified_at is not null and e.removed_at is null or e.verified_at is null or e.removed_at is not null);
     update postrider_identity.accounts a set wanted_address = null
      where lower(a.wanted_address) = any (mailboxes || forms) and a.wanted_address is not null;
 end

@@ -26,7 +26,12 @@ begin
     if pg_collation_for(subject) <> '"default"' then
         return postrider.log_out(subject collate "default", session, client, traceparent);
     end if;
-    if coalesce(sub, sid) is null then
+    -- The size is checked here, because the names are copied for each client below.
+    if (greatest(octet_length(sub), octet_length(sid)) <= 262144) is not true then
+        if coalesce(sub, sid) is not null then
+            raise exception 'postrider: the subject or the session has % bytes', greatest(octet_length(sub), octet_length(sid))
+                using errcode = 'program_limit_exceeded', hint = 'Pass the sub and the sid of an ID token. A subject has at most 500 bytes.';
+        end if;
         raise exception 'postrider: log_out needs a subject, a session or both'
             using errcode = 'null_value_not_allowed',
                   hint = 'They are the sub and the sid of the ID tokens that your service issued.';

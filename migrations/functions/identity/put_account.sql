@@ -19,7 +19,8 @@ as $$
 declare
     omitted constant text := '<unchanged>';
     account uuid := postrider.account_id(put_account.id);
-    typed   text := nullif(btrim(put_account.address), '');
+    -- An over-long address is refused as an empty one, without any work on it.
+    typed   text := case when octet_length(put_account.address) > 8192 then '' else nullif(btrim(put_account.address), '') end;
     mailbox text := postrider.mail_address(typed);
     tag     text := nullif(replace(nullif(put_account.language collate "default", omitted), '_', '-'), '');
     given   text := nullif(btrim(nullif(put_account.given_name, omitted)), '');

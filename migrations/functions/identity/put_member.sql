@@ -27,6 +27,9 @@ begin
     if not found then
         return false;
     end if;
+    -- At REPEATABLE READ, a concurrent change of the account would miss this group's destinations. Now it fails, and is repeated.
+    update postrider_identity.accounts a set state = a.state
+     where a.id = member and exists (select from postrider_identity.scim_assignments s where s.group_id = joined);
     perform postrider_identity.provision(null, array[joined]);
     return true;
 end

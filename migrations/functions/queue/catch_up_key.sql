@@ -1,5 +1,5 @@
 -- Trigger before an update of a row of delivery_orderings that lags (see draw_ordinals). The row first catches up, so other
--- statements, also those of older releases, need not know of the lag.
+-- statements need not know of the lag.
 create or replace function postrider.catch_up_key() returns trigger
     language plpgsql set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = off set jit = off

@@ -36,7 +36,7 @@ begin
          limit 9
     loop
         seen := seen + 1;
-        -- Claims of 0.4.0 come here too. If the lock is taken, the other claim is passing locked deliveries, so this one waits.
+        -- If the lock is taken, the other claim is passing locked deliveries, so this one waits.
         if (case when seen = 2 and lease is not null then not pg_try_advisory_xact_lock_shared(claims) end) then
             return other.id;
         end if;

@@ -8,7 +8,8 @@ create or replace function postrider.erase_deliveries(ids uuid[]) returns void
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
 as $$
 declare
-    bodies uuid[] := array(select b.id from postrider.deliveries d join postrider.bodies b on b.id = d.event_id where d.id = any (ids));
+    bodies uuid[] := array(
+        select b.id from postrider.bodies b where b.id = any (array(select d.event_id from postrider.deliveries d where d.id = any (ids))));
 begin
     -- A key that lags (see draw_ordinals) must count its deliveries before any of them ends.
     update postrider.delivery_orderings o set draws = 0
@@ -31,7 +32,8 @@ begin
     delete from postrider.delivery_orderings o using idle where o.channel = idle.channel and o.ordering_key = idle.ordering_key;
     delete from postrider.deliveries d
      where d.id = any (ids)
-       and not exists (select from postrider.delivery_orderings o where o.channel = d.channel and o.ordering_key = d.ordering_key);
+       -- Planner hint: unlike `not exists`, this is always a look-up by the key.
+       and (select true from postrider.delivery_orderings o where o.channel = d.channel and o.ordering_key = d.ordering_key) is null;
     perform postrider.release_bodies(bodies);
 end
 $$;

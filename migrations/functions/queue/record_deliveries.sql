@@ -7,7 +7,7 @@
 --
 -- Each delivery gets a ready_at of its own, also among the many of one statement. A claim's cursor could not advance between equal ones.
 --
--- The maximum age counts from status_since, so a delayed delivery gets the end of its delay there. Replicas of every release then
+-- The maximum age counts from status_since, so a delayed delivery gets the end of its delay there. Replicas of 0.11.0 then
 -- agree on its age. The deliveries behind it in its ordering key get that time too, or they would expire while they wait for it.
 create or replace function postrider.record_deliveries(event uuid, wanted postrider.new_delivery[]) returns uuid[]
     language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set plan_cache_mode = force_generic_plan
