@@ -1,10 +1,11 @@
 //! A channel's own backoff, send timeout and slots, and the proof that the guarantees hold with them.
 
+use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use crate::backoff::Backoff;
-use crate::config::{ConfigError, EngineConfig, check_unique_names};
+use crate::config::{ConfigError, EngineConfig};
 use crate::engine::StartError;
 use crate::ids::ChannelName;
 use crate::policy::ChannelPolicy;
@@ -39,19 +40,21 @@ impl EngineConfig {
     /// # Errors
     /// The first pair of settings that disagree, with the channel's name if one of them is its own; or a channel that
     /// is registered twice.
-    pub fn prove_timed(&self, channels: &[(ChannelPolicy, ChannelTiming)]) -> Result<(), StartError> {
+    pub fn prove(&self, channels: &[ChannelPolicy]) -> Result<(), StartError> {
         self.check_timing()?;
-        check_unique_names(channels.iter().map(|(policy, _)| policy))?;
-        for (policy, timing) in channels {
-            let own = self.with_channel_timing(timing, policy.max_age);
+        check_unique_names(channels)?;
+
+        for policy in channels {
+            let own = self.for_channel(policy);
             own.check_timing().map_err(|error| ChannelTimingError { channel: policy.name.clone(), error })?;
             own.check_max_age(policy)?;
         }
         Ok(())
     }
 
-    /// The engine's settings with this timing applied, for the channel's actors.
-    pub(crate) fn with_channel_timing(&self, timing: &ChannelTiming, max_age: Duration) -> Self {
+    /// The engine's settings with the channel's timing applied, for the channel's actors.
+    pub(crate) fn for_channel(&self, policy: &ChannelPolicy) -> Self {
+        let ChannelPolicy { max_age, timing, .. } = *policy;
         // A maximum age of zero cuts nothing, so that the proof refuses it.
         let max_wait = if max_age.is_zero() { Duration::MAX } else { max_age };
         let inherited = Backoff { first: self.backoff.first.min(max_wait), cap: self.backoff.cap.min(max_wait) };
@@ -64,6 +67,16 @@ impl EngineConfig {
     }
 }
 
+fn check_unique_names(channels: &[ChannelPolicy]) -> Result<(), ConfigError> {
+    let mut names = BTreeSet::new();
+    for ChannelPolicy { name, .. } in channels {
+        if !names.insert(name) {
+            return Err(ConfigError::DuplicateChannel { channel: name.to_string() });
+        }
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
@@ -73,10 +86,20 @@ mod tests {
         Duration::from_secs(seconds)
     }
 
+    fn policy(name: &str, max_age: Duration, timing: ChannelTiming) -> ChannelPolicy {
+        ChannelPolicy { name: name.parse().unwrap(), max_age, timing }
+    }
+
     fn validate(timing: ChannelTiming) -> Result<(), String> {
-        let policy = |name: &str| ChannelPolicy { name: name.parse().unwrap(), max_age: seconds(3600) };
-        let channels = [(policy("usual"), ChannelTiming::default()), (policy("own"), timing)];
-        EngineConfig::default().prove_timed(&channels).map_err(|error| error.to_string())
+        let channels = [policy("usual", seconds(3600), ChannelTiming::default()), policy("own", seconds(3600), timing)];
+        EngineConfig::default().prove(&channels).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_refused_timing_is_a_variant_that_names_the_channel() {
+        let timing = ChannelTiming { send_timeout: Some(seconds(50)), ..ChannelTiming::default() };
+        let refused = EngineConfig::default().prove(&[policy("own", seconds(3600), timing)]).unwrap_err();
+        assert!(matches!(refused, StartError::Timing(refused) if refused.channel.as_str() == "own"));
     }
 
     #[test]
@@ -99,16 +122,15 @@ mod tests {
 
     #[test]
     fn a_channel_may_end_sooner_than_the_engines_backoff() {
-        let policy = ChannelPolicy { name: "brief".parse().unwrap(), max_age: seconds(60) };
+        let brief = |timing| policy("brief", seconds(60), timing);
         let backoff = Some(Backoff { first: seconds(1), cap: seconds(60) });
         let timing = ChannelTiming { backoff, ..ChannelTiming::default() };
         let config = EngineConfig::default();
-        assert!(config.prove_timed(&[(policy.clone(), timing)]).is_ok());
-        assert!(config.prove_timed(&[(policy, ChannelTiming::default())]).is_ok());
-        let inherited = config.with_channel_timing(&ChannelTiming::default(), seconds(60)).backoff;
+        assert!(config.prove(&[brief(timing)]).is_ok());
+        assert!(config.prove(&[brief(ChannelTiming::default())]).is_ok());
+        let inherited = config.for_channel(&brief(ChannelTiming::default())).backoff;
         assert_eq!(inherited, Backoff { first: seconds(10), cap: seconds(60) });
-        let without_time = ChannelPolicy { name: "never".parse().unwrap(), max_age: Duration::ZERO };
-        assert!(config.prove_timed(&[(without_time, ChannelTiming::default())]).is_err());
+        assert!(config.prove(&[policy("never", Duration::ZERO, ChannelTiming::default())]).is_err());
     }
 
     #[test]
@@ -117,9 +139,9 @@ mod tests {
         let timing = ChannelTiming { least_slots_per_sender: Some(slots(16)), ..ChannelTiming::default() };
         for (of_engine, of_channel) in [(1, 16), (50, 50)] {
             let config = EngineConfig { slots_per_sender: slots(of_engine), ..EngineConfig::default() };
-            assert_eq!(config.with_channel_timing(&timing, Duration::MAX).slots_per_sender, slots(of_channel));
+            assert_eq!(config.for_channel(&policy("own", Duration::MAX, timing)).slots_per_sender, slots(of_channel));
             assert_eq!(
-                config.with_channel_timing(&ChannelTiming::default(), Duration::MAX).slots_per_sender,
+                config.for_channel(&policy("usual", Duration::MAX, ChannelTiming::default())).slots_per_sender,
                 slots(of_engine)
             );
         }
@@ -132,7 +154,7 @@ mod tests {
         assert_eq!(
             (
                 config.max_lease_age_at_start(),
-                config.with_channel_timing(&timing, Duration::MAX).max_lease_age_at_start()
+                config.for_channel(&policy("own", Duration::MAX, timing)).max_lease_age_at_start()
             ),
             (seconds(40), seconds(35))
         );

@@ -344,7 +344,8 @@ impl<Q: Queue> Claimer<Q> {
         let ledger = Arc::clone(&self.calls.ledger);
         let claimed_at = Instant::now();
         let future = async move {
-            let (recorded, successors) = queue.record_with(&channel, &ended, options).await?;
+            let mut recorded = queue.record(&channel, &ended, options).await?;
+            let successors = std::mem::take(&mut recorded.successors);
             let open = |Successor { after, lease }| (after, ledger.track_lease(lease, claimed_at));
             Ok((recorded, successors.into_iter().map(open).collect()))
         };
@@ -359,7 +360,7 @@ impl<Q: Queue> Claimer<Q> {
         let size = self.config.batch.get();
         if !self.calls.is_in_flight(QueueCallKind::Claim)
             && self.calls.ledger.unwritten_count() >= MIN_BATCH_LIMIT.min(size)
-            && !self.calls.ledger.has_effect(size, Q::needs_transaction)
+            && !self.calls.ledger.has_effect(size)
         {
             self.write_outcomes(state, QueueCallKind::Claim);
         }

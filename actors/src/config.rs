@@ -1,6 +1,5 @@
-//! The engine's settings, and the proof at start that they can keep the guarantees.
+//! The engine's settings, and the rules by which they must agree.
 
-use std::collections::BTreeSet;
 use std::num::{NonZeroU32, NonZeroUsize};
 use std::time::Duration;
 
@@ -162,19 +161,6 @@ pub enum ConfigError {
 }
 
 impl EngineConfig {
-    /// Proves that these settings can keep the guarantees for `channels`. [`EngineConfig::prove_timed`] is for channels
-    /// with a backoff or a send timeout of their own.
-    ///
-    /// # Errors
-    /// The first pair of settings that disagree, or a channel that is registered twice.
-    pub fn prove(&self, channels: &[ChannelPolicy]) -> Result<(), ConfigError> {
-        self.check_timing()?;
-        check_unique_names(channels.iter())?;
-        channels.iter().try_for_each(|channel| {
-            self.with_channel_timing(&Default::default(), channel.max_age).check_max_age(channel)
-        })
-    }
-
     /// Checks all settings but the channels' maximum ages.
     pub(crate) fn check_timing(&self) -> Result<(), ConfigError> {
         for (setting, value) in [
@@ -225,14 +211,4 @@ impl EngineConfig {
     pub(crate) fn max_lease_age_at_start(&self) -> Duration {
         self.lease.saturating_sub(self.send_timeout).saturating_sub(self.recording_margin)
     }
-}
-
-pub(crate) fn check_unique_names<'a>(channels: impl Iterator<Item = &'a ChannelPolicy>) -> Result<(), ConfigError> {
-    let mut names = BTreeSet::new();
-    for ChannelPolicy { name, .. } in channels {
-        if !names.insert(name) {
-            return Err(ConfigError::DuplicateChannel { channel: name.to_string() });
-        }
-    }
-    Ok(())
 }

@@ -6,7 +6,7 @@ use ractor::{ActorCell, SpawnErr};
 use tokio::time::Instant;
 
 use crate::calls::QueueCalls;
-use crate::channel_timing::{ChannelTiming, ChannelTimingError};
+use crate::channel_timing::ChannelTimingError;
 use crate::child::ChildId;
 use crate::config::{ConfigError, EngineConfig};
 use crate::fault::DatabaseFault;
@@ -23,7 +23,7 @@ use crate::supervisor::{PendingHints, Supervisor};
 
 /// A channel that the engine runs, with its policy and transport.
 pub struct EngineChannel<E> {
-    /// The channel's name and maximum age.
+    /// The channel's name, maximum age and timing.
     pub policy: ChannelPolicy,
     /// Performs the attempts. Both senders of the channel share it.
     pub transport: Arc<dyn Transport<E>>,
@@ -44,59 +44,23 @@ pub(crate) struct ConfiguredChannel<E> {
 }
 
 /// Why the tree did not start.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum StartError {
     /// The settings cannot keep the guarantees.
-    Config(ConfigError),
-    /// The supervisor did not start, its parent is stopping, or a channel's own timing was refused: see
-    /// [`StartError::refused_timing`].
-    Spawn(SpawnErr),
-}
-
-impl StartError {
-    /// The refused timing of a channel, if that is the cause.
-    pub fn refused_timing(&self) -> Option<&ChannelTimingError> {
-        match self {
-            Self::Spawn(SpawnErr::StartupFailed(error)) => error.downcast_ref(),
-            Self::Spawn(_) | Self::Config(_) => None,
-        }
-    }
-}
-
-impl std::fmt::Display for StartError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match (self, self.refused_timing()) {
-            (_, Some(refused)) => write!(f, "{refused}"),
-            (Self::Config(error), None) => write!(f, "{error}"),
-            (Self::Spawn(_), None) => f.write_str("the supervisor did not start"),
-        }
-    }
-}
-
-impl std::error::Error for StartError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Spawn(error) if self.refused_timing().is_none() => Some(error),
-            // `Display` already shows the whole error.
-            Self::Spawn(_) | Self::Config(_) => None,
-        }
-    }
-}
-
-impl From<ConfigError> for StartError {
-    fn from(error: ConfigError) -> Self {
-        Self::Config(error)
-    }
-}
-
-/// Wraps the error. Hosts match on both enums, so neither can gain a variant that names a channel.
-impl From<ChannelTimingError> for StartError {
-    fn from(error: ChannelTimingError) -> Self {
-        Self::Spawn(SpawnErr::StartupFailed(error.into()))
-    }
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    /// A channel's own timing cannot keep the guarantees.
+    #[error(transparent)]
+    Timing(#[from] ChannelTimingError),
+    /// The supervisor did not start, or its parent is stopping.
+    #[error("the supervisor did not start")]
+    Spawn(#[source] SpawnErr),
 }
 
 /// A running tree. End it with [`Engine::shut_down`]. If the handle is only dropped, the tree goes on.
+///
+/// A host never starts one, because `Postrider::builder` of the crate `postrider` does.
 #[derive(Clone)]
 pub struct Engine {
     root: TreeHandle,
@@ -110,38 +74,24 @@ impl Engine {
     /// tree ends then, and the parent's supervision is told.
     ///
     /// # Errors
-    /// If settings cannot keep the guarantees, a channel is registered twice, or `parent` is stopping.
+    /// Those of [`EngineConfig::prove`], and an error if `parent` is stopping.
     pub async fn start<Q: Queue>(
         queue: Arc<Q>,
         channels: Vec<EngineChannel<Q::Effect>>,
         config: EngineConfig,
         parent: Option<ActorCell>,
     ) -> Result<Self, StartError> {
-        let channels = channels.into_iter().map(|channel| (channel, ChannelTiming::default())).collect();
-        Self::start_timed(queue, channels, config, parent).await
-    }
-
-    /// Starts the tree for channels with a backoff or a send timeout of their own.
-    ///
-    /// # Errors
-    /// Those of [`Engine::start`], and an error if a channel's own timing cannot keep the guarantees.
-    pub async fn start_timed<Q: Queue>(
-        queue: Arc<Q>,
-        channels: Vec<(EngineChannel<Q::Effect>, ChannelTiming)>,
-        config: EngineConfig,
-        parent: Option<ActorCell>,
-    ) -> Result<Self, StartError> {
-        let policies: Vec<_> = channels.iter().map(|(channel, timing)| (channel.policy.clone(), *timing)).collect();
-        config.prove_timed(&policies)?;
+        let policies: Vec<_> = channels.iter().map(|channel| channel.policy.clone()).collect();
+        config.prove(&policies)?;
         if let Some(warning) = crate::unwinding::warning() {
             tracing::warn!("{warning}");
         }
 
-        let hints = PendingHints::new(policies.iter().map(|(policy, _)| &policy.name));
+        let hints = PendingHints::new(policies.iter().map(|policy| &policy.name));
         let channels = channels
             .into_iter()
-            .map(|(EngineChannel { policy, transport }, timing)| ConfiguredChannel {
-                config: Arc::new(config.with_channel_timing(&timing, policy.max_age)),
+            .map(|EngineChannel { policy, transport }| ConfiguredChannel {
+                config: Arc::new(config.for_channel(&policy)),
                 policy,
                 transport,
                 calls: Arc::default(),

@@ -43,7 +43,6 @@ pub struct DatabaseFault {
     refuses: bool,
     /// The database answers other calls.
     pub(crate) is_slow: bool,
-    needs_restart: bool,
     sqlstate: Option<String>,
     message: String,
 }
@@ -53,7 +52,7 @@ impl DatabaseFault {
 
     /// The database gave no answer: there is no connection, the connection broke, or time ran out.
     pub fn unreachable(message: &str) -> Self {
-        Self { refuses: false, is_slow: false, needs_restart: false, sqlstate: None, message: to_single_line(message) }
+        Self { refuses: false, is_slow: false, sqlstate: None, message: to_single_line(message) }
     }
 
     /// The database answered with an error. For example, it is read-only, or a right is missing.
@@ -65,19 +64,6 @@ impl DatabaseFault {
     #[must_use]
     pub fn with_sqlstate(self, code: &str) -> Self {
         Self { sqlstate: Some(to_single_line(code)), ..self }
-    }
-
-    /// Marks a fault of this process that it cannot fix by itself. Postrider itself neither sets nor reads the mark.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn needing_restart(self) -> Self {
-        Self { needs_restart: true, ..self }
-    }
-
-    /// Always false for the faults that Postrider reports, so do not use it to decide on a restart. Only a queue of
-    /// your own can set the mark.
-    pub fn needs_restart(&self) -> bool {
-        self.needs_restart
     }
 
     /// Whether the database works, and only this call took too long. 57014 is the server's own timeout.
@@ -146,14 +132,6 @@ mod tests {
         let fault = DatabaseFault::refusal("disk\nfull\x1b[31m").with_sqlstate("53100");
         assert_eq!(fault.to_string(), "database refuses: disk full [31m (SQLSTATE 53100)");
         assert_eq!(DatabaseFault::unreachable(&"é".repeat(1000)).message().chars().count(), 300);
-    }
-
-    #[test]
-    fn a_fault_needs_a_restart_only_if_it_is_marked() {
-        let fault = DatabaseFault::refusal("disk full").with_sqlstate("53100");
-        let marked = fault.clone().needing_restart();
-        assert!(marked.needs_restart() && !fault.needs_restart());
-        assert_eq!(marked.to_string(), fault.to_string());
     }
 
     #[test]

@@ -124,14 +124,9 @@ impl<E> LeaseLedger<E> {
         self.lock_entries().unwritten.len()
     }
 
-    /// Whether one of the next `size` outcomes has such an effect.
-    pub(crate) fn has_effect(&self, size: usize, predicate: impl Fn(&E) -> bool) -> bool {
-        self.lock_entries()
-            .unwritten
-            .iter()
-            .take(size)
-            .filter_map(|outcome| outcome.ended.effect.as_ref())
-            .any(predicate)
+    /// Whether one of the next `size` outcomes has an effect.
+    pub(crate) fn has_effect(&self, size: usize) -> bool {
+        self.lock_entries().unwritten.iter().take(size).any(|outcome| outcome.ended.effect.is_some())
     }
 
     /// Applies the time that has passed. The claimer calls this before it takes anything.

@@ -1,6 +1,10 @@
 //! The delivery engine of Postrider. Supervised actors claim deliveries, attempt them and record the outcomes. The
 //! crate uses ractor and tokio, and contains no SQL and no HTTP.
 //!
+//! A host does not start this engine: `Postrider::builder` of the crate `postrider` does, and that crate exports this
+//! one as `postrider::actors`. A host needs only the values that describe deliveries, such as [`DeliveryId`] and
+//! [`Status`], and for a channel of its own [`Transport`], [`Lease`], [`Outcome`] and [`Reason`].
+//!
 //! ```text
 //! supervisor
 //! ├── channel "backchannel_logout"     one claimer, two senders; for each registered channel
@@ -38,6 +42,7 @@
 #![warn(unreachable_pub, missing_debug_implementations)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
+mod attempt_span;
 mod audit;
 mod backoff;
 mod batch_limit;
@@ -48,6 +53,7 @@ pub mod checker;
 mod child;
 mod claimer;
 mod config;
+mod current;
 mod deaths;
 mod engine;
 mod fault;
@@ -67,7 +73,9 @@ mod policy;
 mod ports;
 mod reason;
 mod registry;
+mod report;
 mod restarts;
+mod retry_wait;
 mod root;
 mod running;
 mod sender;
@@ -102,12 +110,39 @@ pub use trace::{MalformedTraceParent, TraceParent};
 /// The items that the crate `postrider` needs beyond the public ones. **No release promises them.**
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::attempt_span::continue_traces;
+    pub use crate::current::{current_attempt, in_attempt, with_current_report, with_own_report};
     pub use crate::engine::begin_drain;
     pub use crate::fault::slow_call_fault;
-    pub use crate::local_wait::{LocalWaitError, finish_locally, in_attempt, wait_locally};
+    pub use crate::local_wait::{LocalWaitError, finish_locally, wait_locally};
+    pub use crate::ports::ClaimFacts;
+    pub use crate::reason::stored_reason_names;
+    pub use crate::report::{Receipt, Report};
+    pub use crate::retry_wait::{MIN_TIME_LEFT_FOR_RETRY, WaitLimits};
     pub use crate::running::{
-        MIN_TIME_LEFT_FOR_RETRY, attempt_deadline, attempt_start, begin_test_attempt, cap_wait_before_expiry,
-        channel_backoff, channel_slots, min_retry_wait, release_slot, set_delivery_expiry, set_max_retry_wait,
+        Leftovers, attempt_deadline, attempt_start, attempted_delivery, begin_test_attempt, channel_backoff,
+        channel_slots, expiry_within, leave_behind, release_slot, set_leftovers, set_max_backoff, set_message_expiry,
+        update_report,
     };
     pub use crate::task::{SupervisedTask, TaskFuture};
+
+    /// The single laws, which the macros `queue_laws!` and `tree_laws!` turn into tests.
+    #[cfg(feature = "model")]
+    pub mod laws {
+        pub mod edges {
+            pub use crate::laws::edges::*;
+        }
+        pub mod healing {
+            pub use crate::laws::healing::*;
+        }
+        pub mod queue {
+            pub use crate::laws::queue::*;
+        }
+        pub mod timing {
+            pub use crate::laws::timing::*;
+        }
+        pub mod tree {
+            pub use crate::laws::tree::*;
+        }
+    }
 }

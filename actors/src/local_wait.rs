@@ -11,11 +11,8 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
 
+use crate::current::current_attempt;
 use crate::running::RunningAttempt;
-
-tokio::task_local! {
-    static ATTEMPT: RunningAttempt;
-}
 
 /// A local wait has taken too long.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -23,11 +20,6 @@ tokio::task_local! {
 pub struct LocalWaitError {
     /// The duration of this wait.
     pub waited: Duration,
-}
-
-/// Applies the local waits in `send` to `running`.
-pub fn in_attempt<F: Future>(running: &RunningAttempt, send: F) -> impl Future<Output = F::Output> + use<F> {
-    ATTEMPT.scope(running.clone(), send)
 }
 
 /// Waits for a turn or for the database, for up to the send timeout.
@@ -53,7 +45,7 @@ async fn with_stopped_clock<T>(
     wait: impl Future<Output = T>,
     max_wait: fn(&RunningAttempt) -> Duration,
 ) -> Result<T, LocalWaitError> {
-    let Ok(running) = ATTEMPT.try_with(RunningAttempt::clone) else { return Ok(wait.await) };
+    let Some(running) = current_attempt() else { return Ok(wait.await) };
     let began = Instant::now();
     let stopped = running.stop_clock(began);
     let time = max_wait(&running).min(stopped.resume_by - began);
@@ -72,6 +64,7 @@ mod tests {
 
     use super::*;
     use crate::config::EngineConfig;
+    use crate::current::in_attempt;
     use crate::running::begin_test_attempt;
 
     #[derive(Debug, PartialEq)]

@@ -1,6 +1,8 @@
 //! A model of the queue in memory, on tokio's clock. It follows the laws in the simplest way, so that tests can
 //! compare.
 //!
+//! A host does not need this module. It serves the tests of the engine.
+//!
 //! Needs the feature `model`.
 
 mod defect;
@@ -166,12 +168,11 @@ impl ModelQueue {
             }
 
             leases.push(Lease {
-                delivery: row.delivery.clone(),
-                token,
                 attempt: row.attempt,
                 attempt_since_retry: row.attempt - row.attempts_at_retry,
                 age: now.saturating_sub(row.status_since),
                 waited: now.saturating_sub(due_since),
+                ..Lease::new(row.delivery.clone(), token)
             });
         }
 
@@ -181,44 +182,7 @@ impl ModelQueue {
         leases
     }
 
-    /// Simulates a call: it takes a moment, and fails while the queue is unreachable.
-    async fn simulate_call(&self, during: &'static str) -> Result<(), QueueError> {
-        self.calls.fetch_add(1, Ordering::SeqCst);
-        tokio::time::sleep(Duration::from_millis(1)).await;
-        if self.unreachable.load(Ordering::SeqCst) {
-            return Err(QueueError::Unreachable { during, source: "the model is unreachable".into() });
-        }
-        Ok(())
-    }
-}
-
-impl Queue for ModelQueue {
-    type Effect = MarkEffect;
-
-    async fn claim(
-        &self,
-        channel: &ChannelName,
-        slots: NonZeroUsize,
-        lease: Duration,
-        search: Search,
-    ) -> Result<Vec<Lease>, QueueError> {
-        self.simulate_call("claiming").await?;
-        let (mut store, now) = self.lock_store_with_time();
-        let mut due: Vec<(Duration, u64)> = store
-            .rows
-            .values()
-            .filter(|row| row.delivery.channel == *channel && store.is_claimable(row, now))
-            // The port allows a search ahead to miss leases that ran out, so this one misses all of them.
-            .filter(|row| search == Search::All || row.token.is_none())
-            .map(|row| (row.due.max(row.unblocked_at), row.position))
-            .collect();
-        due.sort_unstable();
-        due.truncate(slots.get());
-        Ok(self.lease_rows(&mut store, now, due, lease))
-    }
-
-    async fn record(&self, channel: &ChannelPolicy, ended: &[Ended<MarkEffect>]) -> Result<Recorded, QueueError> {
-        self.simulate_call("recording outcomes").await?;
+    fn write_outcomes(&self, channel: &ChannelPolicy, ended: &[Ended<MarkEffect>]) -> Recorded {
         let (mut store, now) = self.lock_store_with_time();
 
         let mut recorded = Recorded::default();
@@ -288,17 +252,55 @@ impl Queue for ModelQueue {
         }
 
         store.journal_changes(now);
-        Ok(recorded)
+        recorded
     }
 
-    async fn record_with(
+    /// Simulates a call: it takes a moment, and fails while the queue is unreachable.
+    async fn simulate_call(&self, during: &'static str) -> Result<(), QueueError> {
+        self.calls.fetch_add(1, Ordering::SeqCst);
+        tokio::time::sleep(Duration::from_millis(1)).await;
+        if self.unreachable.load(Ordering::SeqCst) {
+            return Err(QueueError::Unreachable { during, source: "the model is unreachable".into() });
+        }
+        Ok(())
+    }
+}
+
+impl Queue for ModelQueue {
+    type Effect = MarkEffect;
+
+    async fn claim(
+        &self,
+        channel: &ChannelName,
+        slots: NonZeroUsize,
+        lease: Duration,
+        search: Search,
+    ) -> Result<Vec<Lease>, QueueError> {
+        self.simulate_call("claiming").await?;
+        let (mut store, now) = self.lock_store_with_time();
+        let mut due: Vec<(Duration, u64)> = store
+            .rows
+            .values()
+            .filter(|row| row.delivery.channel == *channel && store.is_claimable(row, now))
+            // The port allows a search ahead to miss leases that ran out, so this one misses all of them.
+            .filter(|row| search == Search::All || row.token.is_none())
+            .map(|row| (row.due.max(row.unblocked_at), row.position))
+            .collect();
+        due.sort_unstable();
+        due.truncate(slots.get());
+        Ok(self.lease_rows(&mut store, now, due, lease))
+    }
+
+    async fn record(
         &self,
         channel: &ChannelPolicy,
         ended: &[Ended<MarkEffect>],
         options: RecordOptions,
-    ) -> Result<(Recorded, Vec<Successor>), QueueError> {
-        let mut recorded = self.record(channel, ended).await?;
-        let Some(lease) = options.hand_over else { return Ok((recorded, Vec::new())) };
+    ) -> Result<Recorded, QueueError> {
+        self.simulate_call("recording outcomes").await?;
+        let mut recorded = self.write_outcomes(channel, ended);
+        let Some(lease) = options.hand_over else { return Ok(recorded) };
+
         let (mut store, now) = self.lock_store_with_time();
         let mut successors = Vec::new();
         for (outcome, settled) in ended.iter().zip(&recorded.settled) {
@@ -313,7 +315,7 @@ impl Queue for ModelQueue {
             successors.extend(leases.into_iter().map(|lease| Successor { after: outcome.token, lease }));
         }
         recorded.released = recorded.released.saturating_sub(successors.len());
-        Ok((recorded, successors))
+        Ok(Recorded { successors, ..recorded })
     }
 
     async fn give_back(&self, _channel: &ChannelName, leases: &[(DeliveryId, ClaimToken)]) -> Result<(), QueueError> {

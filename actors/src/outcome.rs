@@ -15,8 +15,8 @@ pub enum Outcome {
     Retry {
         /// Why this attempt did not succeed.
         reason: Reason,
-        /// The receiver's Retry-After. It can only lengthen the backoff. If it would outlast the delivery, PostgreSQL's
-        /// queue cuts it to half of the time that is left.
+        /// The receiver's Retry-After. It can only lengthen the backoff. If it would outlast the delivery, the sender
+        /// cuts it to half of the time that is left.
         not_before: Option<Duration>,
     },
     /// The delivery waits and is tried again after `wait`. This does not count as an attempt, but the maximum age still
@@ -75,7 +75,7 @@ pub enum Verdict {
     Retry {
         /// Why this attempt did not succeed.
         reason: Reason,
-        /// The longer of backoff and Retry-After, from the database's current time.
+        /// The wait, from the database's current time. A queue does not shorten it.
         wait: Duration,
         /// The receiver's Retry-After. It applies to all waiting deliveries of the owner.
         owner_waits: Option<Duration>,

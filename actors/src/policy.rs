@@ -2,15 +2,26 @@
 
 use std::time::Duration;
 
+use crate::channel_timing::ChannelTiming;
 use crate::ids::ChannelName;
 
 /// The part of a channel's policy that the engine and the queue need.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ChannelPolicy {
     /// The channel's name.
     pub name: ChannelName,
     /// The maximum age, counted from creation or the last operator retry. An older delivery fails without a send.
     pub max_age: Duration,
+    /// The channel's own backoff, send timeout and slots.
+    pub timing: ChannelTiming,
+}
+
+impl ChannelPolicy {
+    /// A policy with the engine's timing.
+    pub fn new(name: ChannelName, max_age: Duration) -> Self {
+        Self { name, max_age, timing: ChannelTiming::default() }
+    }
 }
 
 /// How long finished deliveries are kept.

@@ -2,16 +2,19 @@
 
 use std::future::Future;
 use std::num::NonZeroUsize;
-use std::time::Duration;
+use std::sync::OnceLock;
+use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
+use uuid::Uuid;
 
 use crate::audit::{AuditPolicy, FindingCount};
 use crate::fault::{DatabaseFault, QueueError};
 use crate::ids::{ChannelName, ClaimToken, DeliveryId};
 use crate::outcome::{Attempted, Settled, Verdict};
 use crate::policy::{ChannelPolicy, Retention};
-use crate::running::RunningAttempt;
+use crate::report::Report;
+use crate::running::{RunningAttempt, update_report};
 use crate::trace::TraceParent;
 
 /// A delivery with everything that an attempt needs, copied into the row when it was recorded.
@@ -49,7 +52,8 @@ impl std::fmt::Debug for Delivery {
 }
 
 /// The right to send one delivery until the lease ends.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
+#[non_exhaustive]
 pub struct Lease {
     /// The delivery to send.
     pub delivery: Delivery,
@@ -63,11 +67,73 @@ pub struct Lease {
     pub age: Duration,
     /// How long the delivery was ready before it was claimed, by the queue's clock.
     pub waited: Duration,
+    #[doc(hidden)]
+    pub facts: ClaimFacts,
+    /// The sender sets it when it begins the attempt.
+    pub(crate) running: OnceLock<RunningAttempt>,
 }
 
+/// The facts that a claim has read from a delivery's row for the sender and the built-in channels.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ClaimFacts {
+    /// The time of the claim by the queue's clock. Compare it only with other times of that clock.
+    pub claimed_at: Option<SystemTime>,
+    /// The time from the claim to the end of the delivery's own maximum age.
+    pub own_time_left: Option<Duration>,
+    /// The size of a body that is stored outside the row. This and the next facts are read only in a mail channel.
+    pub body_bytes: i32,
+    /// An earlier attempt may have reached the receiver.
+    pub was_unanswered: bool,
+    /// An earlier attempt has failed or was deferred.
+    pub has_error: bool,
+    /// The event that recorded the delivery.
+    pub event: Option<Uuid>,
+    /// The delay that the delivery was recorded with.
+    pub delay_seconds: u32,
+}
+
+/// Compares the claims, whatever the attempts have done since.
+impl PartialEq for Lease {
+    fn eq(&self, other: &Self) -> bool {
+        let Self { delivery, token, attempt, attempt_since_retry, age, waited, facts, running: _ } = self;
+        (delivery, token, facts) == (&other.delivery, &other.token, &other.facts)
+            && (attempt, attempt_since_retry) == (&other.attempt, &other.attempt_since_retry)
+            && (age, waited) == (&other.age, &other.waited)
+    }
+}
+
+impl Eq for Lease {}
+
 impl Lease {
-    /// Combines the lease with the attempt's verdict, without an effect.
+    /// The lease of a new delivery's first attempt, for a queue or for the test of a transport. Set the fields that
+    /// differ. To pass a changed lease on, clone it instead: a new one is not tied to the running attempt.
+    pub fn new(delivery: Delivery, token: ClaimToken) -> Self {
+        Self {
+            delivery,
+            token,
+            attempt: 1,
+            attempt_since_retry: 1,
+            age: Duration::ZERO,
+            waited: Duration::ZERO,
+            facts: ClaimFacts::default(),
+            running: OnceLock::new(),
+        }
+    }
+
+    /// The attempt under this lease, through which a transport can set the least wait before a retry. If a test calls
+    /// the transport itself, nothing ends the attempt at a time limit.
+    pub fn running(&self) -> &RunningAttempt {
+        self.running.get_or_init(|| RunningAttempt::unwatched(self.delivery.id, self.time_left(Duration::MAX)))
+    }
+
+    /// The time from the claim until the delivery expires, in a channel with this maximum age.
+    pub fn time_left(&self, max_age: Duration) -> Duration {
+        max_age.saturating_sub(self.age).min(self.facts.own_time_left.unwrap_or(Duration::MAX))
+    }
+
+    /// Combines the lease with the attempt's verdict and all that the attempt has reported, without an effect.
     pub fn ended<E>(&self, verdict: Verdict) -> Ended<E> {
+        let running = self.running.get();
         Ended {
             delivery: self.delivery.id,
             owner: self.delivery.owner.clone(),
@@ -78,6 +144,8 @@ impl Lease {
             verdict,
             effect: None,
             timing: Timing::default(),
+            min_retry_wait: running.map(RunningAttempt::min_retry_wait).unwrap_or_default(),
+            report: running.map(|running| update_report(running, |report| report.clone())).unwrap_or_default(),
         }
     }
 }
@@ -92,8 +160,9 @@ pub struct Timing {
     pub sent_in: Option<Duration>,
 }
 
-/// An ended attempt and the outcome to record.
+/// An ended attempt and the outcome to record. [`Lease::ended`] creates it.
 #[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
 pub struct Ended<E> {
     /// The delivery's id.
     pub delivery: DeliveryId,
@@ -113,18 +182,26 @@ pub struct Ended<E> {
     pub effect: Option<E>,
     /// The durations of the attempt.
     pub timing: Timing,
+    /// The wait that the transport has set with [`RunningAttempt::retry_no_sooner_than`]. The verdict's wait is at
+    /// least as long, and a queue that brings retries forward must keep it.
+    pub min_retry_wait: Duration,
+    #[doc(hidden)]
+    pub report: Report,
 }
 
 /// The result of one recording.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[non_exhaustive]
 pub struct Recorded {
     /// One entry for each ended attempt, in the same order.
     pub settled: Vec<Settled>,
-    /// Deliveries that became claimable because the first one of their key ended.
+    /// Deliveries that became claimable because the first one of their key ended. Successors do not count.
     pub released: usize,
+    /// The deliveries that were [handed over](RecordOptions::hand_over).
+    pub successors: Vec<Successor>,
 }
 
-/// The options of [`Queue::record_with`].
+/// The options of [`Queue::record`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct RecordOptions {
     /// If set, the queue may hand over: claim the next delivery of each key whose head ends, with a lease this long.
@@ -185,13 +262,6 @@ pub trait Queue: Send + Sync + 'static {
     /// An effect: a change that runs in the recording transaction.
     type Effect: Clone + Send + Sync + 'static;
 
-    /// Whether the effect needs a transaction of its own. A queue may also use effects to carry facts that it writes in
-    /// the same statement as the outcome.
-    fn needs_transaction(effect: &Self::Effect) -> bool {
-        let _ = effect;
-        true
-    }
-
     /// Claims up to `slots` of the channel's longest-due deliveries. Each gets a fresh token and a lease of `lease`,
     /// and the attempt is counted. After a lease that ran out, the next one is twice as long, up to an hour, so that a
     /// delivery that kills its worker every time backs off. A claim never returns two deliveries of one ordering key or
@@ -213,24 +283,15 @@ pub trait Queue: Send + Sync + 'static {
 
     /// Records each of `ended` whose token still holds the row. All outcomes without an effect are written in one
     /// statement.
+    ///
+    /// If `options` allow it, the queue may also claim the deliveries that the outcomes unblock, in the same commit and
+    /// by the rules of [`claim`](Self::claim). A busy key then needs one call for each delivery instead of two.
     fn record(
         &self,
         channel: &ChannelPolicy,
         ended: &[Ended<Self::Effect>],
-    ) -> impl Future<Output = Result<Recorded, QueueError>> + Send;
-
-    /// Like [`record`](Self::record), but may also claim the deliveries that the outcomes unblock, in the same commit
-    /// and by the rules of [`claim`](Self::claim). A busy key then needs one call for each delivery instead of two.
-    /// Successors do not count as [`released`](Recorded::released). By default there are none.
-    fn record_with(
-        &self,
-        channel: &ChannelPolicy,
-        ended: &[Ended<Self::Effect>],
         options: RecordOptions,
-    ) -> impl Future<Output = Result<(Recorded, Vec<Successor>), QueueError>> + Send {
-        let _ = options;
-        async move { Ok((self.record(channel, ended).await?, Vec::new())) }
-    }
+    ) -> impl Future<Output = Result<Recorded, QueueError>> + Send;
 
     /// Whether the queue itself goes on recording an outcome that [`record`](Self::record) left unrecorded. If so, the
     /// sender's slot is free.
@@ -288,11 +349,4 @@ pub trait Queue: Send + Sync + 'static {
 pub trait Transport<E>: Send + Sync + 'static {
     /// Attempts the delivery once. It must not retry, and must leave nothing running after it returns or is dropped.
     async fn attempt(&self, lease: &Lease) -> Attempted<E>;
-
-    /// Like [`attempt`](Self::attempt), for a transport that may need more time than the send timeout, or that knows
-    /// how late a retry should come. The engine calls only this method.
-    async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<E> {
-        let _ = running;
-        self.attempt(lease).await
-    }
 }

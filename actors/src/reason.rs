@@ -88,7 +88,6 @@ impl ErrorKind {
 /// can give it a kind, which is then stored instead of the number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct ReplyCode {
-    /// 0 for a kind without a reply.
     number: u16,
     kind: Option<&'static ErrorKind>,
 }
@@ -104,7 +103,7 @@ impl ReplyCode {
         Self { kind: Some(kind), ..self }
     }
 
-    /// The code as a number; 0 for a kind that [`Reason::declared`] wrapped, because it has no number.
+    /// The code as a number.
     pub const fn get(self) -> u16 {
         self.number
     }
@@ -121,9 +120,12 @@ impl ReplyCode {
 /// `Display` gives the text that is stored as `last_error` and shown to operators. [`FromStr`] reads reply codes and
 /// the kinds of this list back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[non_exhaustive]
 pub enum Reason {
-    /// The peer answered with this code, or the channel declared this kind: see [`Reason::declared`].
+    /// The peer answered with this code.
     Code(ReplyCode),
+    /// An error of a kind that the channel declares, without a reply code.
+    Declared(&'static ErrorKind),
     /// The name did not resolve: SERVFAIL, timeout, NXDOMAIN or no address.
     Dns,
     /// There was no connection, or it broke before an answer: refused, reset, unreachable, closed.
@@ -178,7 +180,7 @@ pub enum Reason {
     Superseded,
     /// The transport panicked.
     Panicked,
-    /// The secret for the receiver is missing or not usable; see `postrider::secrets`.
+    /// The secret for the receiver is missing or not usable; see `postrider::keys::secrets`.
     Secret,
     /// The receiver is paused, so the delivery waits.
     ReceiverPaused,
@@ -208,8 +210,6 @@ pub enum Reason {
 
 impl Reason {
     /// The attempt was aborted because its sender died. The receiver may have the message.
-    ///
-    /// It has the form of a declared kind, because hosts match on all variants of this enum.
     pub const SENDER_DIED: Self =
         Self::declared(&ErrorKind::new("sender_died", "the actor that was sending it died; the log says why"));
 
@@ -266,7 +266,7 @@ impl Reason {
 
     /// An error of a kind that the channel declares.
     pub const fn declared(kind: &'static ErrorKind) -> Self {
-        Self::Code(ReplyCode { number: 0, kind: Some(kind) })
+        Self::Declared(kind)
     }
 
     /// Reads a stored error back, also one whose kind another program declared. It is for operators' tools; a transport
@@ -279,16 +279,21 @@ impl Reason {
     }
 }
 
+/// The names under which the engine's own reasons are stored.
+pub fn stored_reason_names() -> impl Iterator<Item = &'static str> {
+    Reason::STORED_NAMES.into_iter().map(|(_, name)| name)
+}
+
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Self::Code(code) = self {
-            return match code.kind {
-                Some(kind) => f.write_str(kind.name),
-                None => write!(f, "{}", code.number),
-            };
+        match self {
+            Self::Declared(kind) | Self::Code(ReplyCode { kind: Some(kind), .. }) => f.write_str(kind.name),
+            Self::Code(code) => write!(f, "{}", code.number),
+            _ => {
+                let stored = Self::STORED_NAMES.iter().find(|(reason, _)| reason == self);
+                f.write_str(stored.map_or("unknown", |(_, name)| name))
+            }
         }
-        let kind = Self::STORED_NAMES.iter().find(|(reason, _)| reason == self);
-        f.write_str(kind.map_or("unknown", |(_, name)| name))
     }
 }
 
@@ -321,6 +326,13 @@ mod tests {
         let reason = Reason::Code(ReplyCode::new(552).unwrap().with_kind(&MAILBOX_FULL));
         assert_eq!(reason.to_string(), "mailbox_full");
         assert!(matches!(reason, Reason::Code(code) if code.get() == 552 && code.kind() == Some(&MAILBOX_FULL)));
+    }
+
+    #[test]
+    fn a_kind_without_an_answer_has_no_code() {
+        let reason = Reason::declared(&MAILBOX_FULL);
+        assert_eq!(reason, Reason::Declared(&MAILBOX_FULL));
+        assert_eq!(reason.to_string(), "mailbox_full");
     }
 
     #[test]

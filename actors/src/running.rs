@@ -1,7 +1,8 @@
-//! Lets a transport change the time limit of the attempt that it makes, and the wait before a retry.
+//! The state of an attempt in flight, which its sender and its transport share: the time limit, the limits of the wait
+//! before a retry, and the report.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -9,15 +10,25 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::backoff::Backoff;
 use crate::config::EngineConfig;
+use crate::ids::DeliveryId;
 use crate::mutex::lock;
+use crate::report::Report;
+use crate::retry_wait::WaitLimits;
+use crate::task::TaskFuture;
 
-/// An attempt that is in flight, as [`Transport::attempt_with`](crate::Transport::attempt_with) gets it. Cheap to
-/// clone.
+/// The time limit of an attempt that no sender watches. It is only there to be far away.
+const UNWATCHED_SEND_TIMEOUT: Duration = Duration::from_secs(86_400);
+
+/// An attempt that is in flight. A transport gets it from [`Lease::running`](crate::Lease::running). Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct RunningAttempt(Arc<AttemptState>);
 
 #[derive(Debug)]
 struct AttemptState {
+    delivery: DeliveryId,
+    claimed_at: Instant,
+    /// The time from the claim until the delivery expires.
+    time_left_at_claim: Duration,
     began_at: Instant,
     send_timeout: Duration,
     recording_margin: Duration,
@@ -28,8 +39,17 @@ struct AttemptState {
     extended: Notify,
     keeps_slot: AtomicBool,
     min_retry_wait: Mutex<Duration>,
-    max_retry_wait: OnceLock<Duration>,
-    expires: OnceLock<Instant>,
+    max_backoff: OnceLock<Duration>,
+    message_expires_at: OnceLock<Instant>,
+    report: Mutex<Report>,
+    /// Weak, so that a clone in a host's task keeps no connection open after the attempt.
+    leftovers: OnceLock<Weak<dyn Leftovers>>,
+}
+
+/// Finishes the work that an attempt's requests leave behind, such as reading the rest of a response.
+pub trait Leftovers: Send + Sync {
+    /// Sees to it that `work` runs.
+    fn finish_later(&self, work: TaskFuture<'static>);
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -58,7 +78,12 @@ impl Drop for StoppedClock<'_> {
 
 impl RunningAttempt {
     /// An attempt that begins now, under a lease of `config` that was claimed at `claimed_at`.
-    pub(crate) fn begin(config: &EngineConfig, claimed_at: Instant) -> Self {
+    pub(crate) fn begin(
+        config: &EngineConfig,
+        delivery: DeliveryId,
+        claimed_at: Instant,
+        time_left_at_claim: Duration,
+    ) -> Self {
         let began_at = Instant::now();
         let deadlines = AttemptDeadlines {
             limit: began_at + config.send_timeout,
@@ -67,6 +92,9 @@ impl RunningAttempt {
             stopped_at: None,
         };
         Self(Arc::new(AttemptState {
+            delivery,
+            claimed_at,
+            time_left_at_claim,
             began_at,
             send_timeout: config.send_timeout,
             recording_margin: config.recording_margin,
@@ -76,9 +104,21 @@ impl RunningAttempt {
             extended: Notify::new(),
             keeps_slot: AtomicBool::new(false),
             min_retry_wait: Mutex::default(),
-            max_retry_wait: OnceLock::new(),
-            expires: OnceLock::new(),
+            max_backoff: OnceLock::new(),
+            message_expires_at: OnceLock::new(),
+            report: Mutex::default(),
+            leftovers: OnceLock::new(),
         }))
+    }
+
+    /// An attempt that no sender has begun, because a test calls the transport itself.
+    pub(crate) fn unwatched(delivery: DeliveryId, time_left_at_claim: Duration) -> Self {
+        let config = EngineConfig {
+            send_timeout: UNWATCHED_SEND_TIMEOUT,
+            lease: UNWATCHED_SEND_TIMEOUT * 2,
+            ..EngineConfig::default()
+        };
+        Self::begin(&config, delivery, Instant::now(), time_left_at_claim)
     }
 
     /// The lease that an attempt needs to go on for `time`.
@@ -149,14 +189,15 @@ impl RunningAttempt {
         deadlines
     }
 
-    /// Shortens the wait before the next attempt, if the transport has said when the delivery expires.
-    pub(crate) fn cap_wait_before_expiry(&self, wait: Duration) -> Duration {
-        self.0.expires.get().map_or(wait, |expires| cap_wait_before_expiry(wait, *expires - Instant::now()))
-    }
-
-    /// Shortens a backoff, if the transport has asked for that. A Retry-After stays.
-    pub(crate) fn cut_backoff(&self, wait: Duration, retry_after: Option<Duration>) -> Duration {
-        self.0.max_retry_wait.get().map_or(wait, |max| wait.min(*max).max(retry_after.unwrap_or_default()))
+    /// The limits of the wait before the next attempt, if this one ends now.
+    pub(crate) fn wait_limits(&self) -> WaitLimits {
+        let now = Instant::now();
+        WaitLimits {
+            time_left: Some(self.0.time_left_at_claim.saturating_sub(now - self.0.claimed_at)),
+            message_time_left: self.0.message_expires_at.get().map(|expires_at| *expires_at - now),
+            max_backoff: self.0.max_backoff.get().copied(),
+            min_wait: self.min_retry_wait(),
+        }
     }
 
     pub(crate) fn deadline(&self) -> Instant {
@@ -190,17 +231,44 @@ impl RunningAttempt {
 
 /// An attempt without a sender, for the tests of a transport.
 pub fn begin_test_attempt(config: &EngineConfig) -> RunningAttempt {
-    RunningAttempt::begin(config, Instant::now())
+    RunningAttempt::begin(config, DeliveryId::generate(), Instant::now(), Duration::MAX)
 }
 
-/// Lets no backoff or deferral after this attempt outlast its delivery.
-pub fn set_delivery_expiry(running: &RunningAttempt, expires: Instant) {
-    let _ = running.0.expires.set(expires);
+/// The delivery that is being attempted.
+pub fn attempted_delivery(running: &RunningAttempt) -> DeliveryId {
+    running.0.delivery
 }
 
-/// Lets the backoff after this attempt take `wait` at most.
-pub fn set_max_retry_wait(running: &RunningAttempt, wait: Duration) {
-    let _ = running.0.max_retry_wait.set(wait);
+/// Reads or changes the attempt's report.
+pub fn update_report<T>(running: &RunningAttempt, update: impl FnOnce(&mut Report) -> T) -> T {
+    update(&mut lock(&running.0.report))
+}
+
+/// Names the taker of the work that the attempt's requests leave behind.
+pub fn set_leftovers(running: &RunningAttempt, leftovers: Weak<dyn Leftovers>) {
+    let _ = running.0.leftovers.set(leftovers);
+}
+
+/// Passes `work` to the attempt's [`Leftovers`]. It is dropped if the attempt has none, or has ended.
+pub fn leave_behind(running: &RunningAttempt, work: TaskFuture<'static>) {
+    if let Some(leftovers) = running.0.leftovers.get().and_then(Weak::upgrade) {
+        leftovers.finish_later(work);
+    }
+}
+
+/// When the delivery expires, but no later than `limit` after its claim. `None` if neither has an end.
+pub fn expiry_within(running: &RunningAttempt, limit: Option<Duration>) -> Option<Instant> {
+    running.0.claimed_at.checked_add(running.0.time_left_at_claim.min(limit.unwrap_or(Duration::MAX)))
+}
+
+/// Sets the end of [`WaitLimits::message_time_left`].
+pub fn set_message_expiry(running: &RunningAttempt, expires_at: Instant) {
+    let _ = running.0.message_expires_at.set(expires_at);
+}
+
+/// Sets [`WaitLimits::max_backoff`].
+pub fn set_max_backoff(running: &RunningAttempt, wait: Duration) {
+    let _ = running.0.max_backoff.set(wait);
 }
 
 /// Gives the attempt's slot to another delivery, as [`RunningAttempt::extend`] does. The time limit stays.
@@ -218,11 +286,6 @@ pub fn channel_slots(running: &RunningAttempt) -> usize {
     running.0.slots_per_sender.saturating_mul(2)
 }
 
-/// The wait that the transport has set with [`RunningAttempt::retry_no_sooner_than`].
-pub fn min_retry_wait(running: &RunningAttempt) -> Duration {
-    running.min_retry_wait()
-}
-
 /// The time at which the attempt began.
 pub fn attempt_start(running: &RunningAttempt) -> Instant {
     running.0.began_at
@@ -231,37 +294,4 @@ pub fn attempt_start(running: &RunningAttempt) -> Instant {
 /// The time at which the sender drops the attempt.
 pub fn attempt_deadline(running: &RunningAttempt) -> Instant {
     running.deadline()
-}
-
-/// The end of a delivery's life that is too short for a wait, a poll and an attempt.
-pub const MIN_TIME_LEFT_FOR_RETRY: Duration = Duration::from_secs(2);
-
-/// A wait takes at most half of the time that is `left`. In the last two seconds it stays, so that the delivery fails
-/// with its own error.
-pub fn cap_wait_before_expiry(wait: Duration, left: Duration) -> Duration {
-    if left > MIN_TIME_LEFT_FOR_RETRY { wait.min(left / 2) } else { wait }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_wait_takes_at_most_half_of_the_time_left_until_the_last_seconds() {
-        let wait = Duration::from_secs(60);
-        let waits = [600, 100, 10, 2].map(|left| cap_wait_before_expiry(wait, Duration::from_secs(left)).as_secs());
-        assert_eq!(waits, [60, 50, 5, 60]);
-    }
-
-    #[test]
-    fn a_cut_backoff_never_ends_before_a_retry_after() {
-        let running = begin_test_attempt(&EngineConfig::default());
-        let cut = |wait, retry_after: Option<u64>| {
-            running.cut_backoff(Duration::from_secs(wait), retry_after.map(Duration::from_secs)).as_secs()
-        };
-        assert_eq!(cut(600, None), 600);
-
-        set_max_retry_wait(&running, Duration::from_secs(60));
-        assert_eq!([cut(10, None), cut(600, None), cut(600, Some(30)), cut(600, Some(120))], [10, 60, 60, 120]);
-    }
 }

@@ -13,17 +13,19 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tracing::Instrument;
 
+use crate::attempt_span::attempt_span;
 use crate::child::SenderIndex;
 use crate::config::EngineConfig;
+use crate::current::in_attempt;
 use crate::ids::ClaimToken;
 use crate::ledger::{LeaseGuard, LeaseLedger, OutcomeGuard, UnwrittenOutcome};
-use crate::local_wait::in_attempt;
 use crate::messages::{ClaimerMsg, SenderMsg};
 use crate::outcome::{Attempted, Outcome, Verdict};
 use crate::policy::ChannelPolicy;
-use crate::ports::{Ended, Lease, Timing, Transport};
+use crate::ports::{Ended, Timing, Transport};
 use crate::reason::Reason;
-use crate::running::RunningAttempt;
+use crate::report::Report;
+use crate::running::{RunningAttempt, update_report};
 use crate::stats::{ActorHandle, ActorStats};
 
 /// The most attempts that a sender has beside its slots. Each may hold a connection.
@@ -151,10 +153,15 @@ impl<E: Clone + Send + Sync + 'static> Sender<E> {
     fn spawn_attempt(&self, mut granted: LeaseGuard<E>, state: &mut SenderState<E>) {
         state.unsettled.insert(granted.lease.token);
         let picked_up_after = granted.lease.waited.saturating_add(granted.claimed_at.elapsed());
+        let max_age = self.channel.max_age;
+        let lease = &mut granted.lease;
+        let running =
+            RunningAttempt::begin(&self.config, lease.delivery.id, granted.claimed_at, lease.time_left(max_age));
+        lease.running = running.into();
+
         let guard = AttemptGuard {
             me: Arc::clone(&state.me),
             claimer: state.claimer.clone(),
-            running: RunningAttempt::begin(&self.config, granted.claimed_at),
             ledger: granted.begin_attempt(),
             granted,
             config: Arc::clone(&self.config),
@@ -165,23 +172,8 @@ impl<E: Clone + Send + Sync + 'static> Sender<E> {
         // This runs the host's subscriber. If that kills the sender, the guard already counts the attempt.
         let span = attempt_span(&guard.granted.lease);
         let transport = Arc::clone(&self.transport);
-        let max_age = self.channel.max_age;
         state.attempts.spawn(run_attempt(Box::new(guard), transport, max_age).instrument(span));
     }
-}
-
-/// The tracing span of one attempt. With the events of the same target it follows a delivery from `record` to its
-/// receipt.
-fn attempt_span(lease: &Lease) -> tracing::Span {
-    let Lease { delivery, attempt, .. } = lease;
-    tracing::debug_span!(
-        target: "postrider::delivery",
-        "attempt",
-        delivery = %delivery.id,
-        channel = %delivery.channel,
-        attempt,
-        traceparent = delivery.traceparent.map(tracing::field::display),
-    )
 }
 
 /// Makes one attempt within its time limit. A delivery past its maximum age fails without a send.
@@ -195,12 +187,19 @@ async fn run_attempt<E: Send + Sync + 'static>(
         return;
     }
     guard.sending_since = Some(Instant::now());
+
+    let lease = &guard.granted.lease;
+    let running = lease.running();
     let extended = || {
-        guard.me.send(SenderMsg::AttemptExtended(guard.granted.lease.token));
+        guard.me.send(SenderMsg::AttemptExtended(lease.token));
     };
-    let send = in_attempt(&guard.running, transport.attempt_with(&guard.granted.lease, &guard.running));
-    let attempted = guard.running.run_until_deadline(send, extended).await;
-    let attempted = attempted.unwrap_or_else(|| Outcome::retry(Reason::Timeout).into());
+    let attempted = running.run_until_deadline(in_attempt(running, transport.attempt(lease)), extended).await;
+    let attempted = attempted.unwrap_or_else(|| {
+        // A host's own client reports nothing, and a slow request must not count as an unreachable receiver.
+        update_report(running, |report| report.was_sent = report.was_sent.or(Some(true)));
+        Outcome::retry(Reason::Timeout).into()
+    });
+
     tracing::debug!(target: "postrider::delivery", outcome = ?attempted.outcome, "attempt ended");
     guard.attempted = Some(attempted);
 }
@@ -212,7 +211,6 @@ struct AttemptGuard<E: Send + Sync + 'static> {
     claimer: Option<ActorHandle<ClaimerMsg<E>>>,
     ledger: Arc<LeaseLedger<E>>,
     granted: LeaseGuard<E>,
-    running: RunningAttempt,
     config: Arc<EngineConfig>,
     attempted: Option<Attempted<E>>,
     picked_up_after: Duration,
@@ -241,42 +239,37 @@ impl<E: Send + Sync + 'static> AttemptGuard<E> {
         match delivery.ordering_key {
             // The receiver may still work on the request. Only the lease keeps the key waiting for that: a cancel, a
             // newer delivery or an operator's "send now" would skip the wait before a retry.
-            Some(_) => self.ledger.push_aborted(outcome, self.running.deadline()),
+            Some(_) => self.ledger.push_aborted(outcome, self.granted.lease.running().deadline()),
             None => self.ledger.push_outcome(outcome),
         }
     }
 
-    fn build_outcome(&self, mut verdict: Verdict, effect: Option<E>) -> UnwrittenOutcome<E> {
-        match &mut verdict {
-            Verdict::Retry { wait, owner_waits, .. } => {
-                let backoff = self.running.cut_backoff(*wait, *owner_waits);
-                *wait = self.running.cap_wait_before_expiry(backoff).max(self.running.min_retry_wait())
-            }
-            Verdict::Defer { wait, .. } => *wait = self.running.cap_wait_before_expiry(*wait),
-            _ => {}
-        }
-        let local_wait = self.running.local_wait();
+    fn build_outcome(&self, verdict: Verdict, effect: Option<E>) -> UnwrittenOutcome<E> {
+        let running = self.granted.lease.running();
+        let verdict = running.wait_limits().apply(verdict);
+
+        let local_wait = running.local_wait();
         let sent_in = self.sending_since.map(|since| since.elapsed().saturating_sub(local_wait));
         let timing = Timing { picked_up_after: self.picked_up_after.saturating_add(local_wait), sent_in };
-        let ended = Ended { effect, timing, ..self.granted.lease.ended(verdict) };
-        UnwrittenOutcome {
-            ended,
-            lease_ends: self.running.lease_ends(),
-            sender: Arc::clone(&self.me) as _,
-            write_at: None,
-        }
+        let mut ended = Ended { effect, timing, ..self.granted.lease.ended(verdict) };
+        ended.report.ended_at = Some(Instant::now());
+        UnwrittenOutcome { ended, lease_ends: running.lease_ends(), sender: Arc::clone(&self.me) as _, write_at: None }
     }
 }
 
 impl<E: Send + Sync + 'static> Drop for AttemptGuard<E> {
     fn drop(&mut self) {
-        match self.attempted.take() {
-            Some(attempted) => self.finish(attempted),
-            // A transport can also panic while it is being aborted.
-            None if std::thread::panicking() && self.me.actor().get_status() == ActorStatus::Running => {
-                self.finish(Outcome::retry(Reason::Panicked).into());
-            }
-            None => self.abort(),
+        if let Some(attempted) = self.attempted.take() {
+            return self.finish(attempted);
+        }
+
+        // The receiver's response does not explain a fault of this process.
+        update_report(self.granted.lease.running(), |report| *report = Report::default());
+        // A transport can also panic while it is being aborted.
+        if std::thread::panicking() && self.me.actor().get_status() == ActorStatus::Running {
+            self.finish(Outcome::retry(Reason::Panicked).into());
+        } else {
+            self.abort();
         }
     }
 }

@@ -12,8 +12,8 @@ use async_trait::async_trait;
 use postrider_actors::laws::{Harness, channel, wishes};
 use postrider_actors::model::{MarkEffect, Model, ModelQueue};
 use postrider_actors::{
-    ActorState, Attempted, ChildId, Engine, EngineChannel, EngineConfig, Lease, Outcome, Reason, RunningAttempt,
-    SenderIndex, Status, Transport,
+    ActorState, Attempted, ChildId, Engine, EngineChannel, EngineConfig, Lease, Outcome, Reason, SenderIndex, Status,
+    Transport,
 };
 use tokio::time::Instant;
 use tracing_subscriber::layer::SubscriberExt;
@@ -43,7 +43,7 @@ mod tree {
 #[tokio::test(start_paused = true)]
 async fn shutdown_without_a_queue_ends_within_seconds_of_its_deadline() {
     let began = Instant::now();
-    postrider_actors::laws::tree::shutdown_is_bounded_though_the_queue_is_unreachable(model().await).await;
+    postrider_actors::internal::laws::tree::shutdown_is_bounded_though_the_queue_is_unreachable(model().await).await;
     assert!(began.elapsed() < Duration::from_secs(4), "{:?}", began.elapsed());
 }
 
@@ -112,14 +112,11 @@ struct Slow {
 
 #[async_trait]
 impl Transport<MarkEffect> for Slow {
-    async fn attempt(&self, _lease: &Lease) -> Attempted<MarkEffect> {
-        Outcome::Succeeded.into()
-    }
-
-    async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<MarkEffect> {
+    async fn attempt(&self, lease: &Lease) -> Attempted<MarkEffect> {
         if lease.delivery.ordering_key.is_none() {
-            return self.attempt(lease).await;
+            return Outcome::Succeeded.into();
         }
+        let running = lease.running();
         if self.keeps_slot {
             running.keep_slot();
         }

@@ -13,8 +13,8 @@ use postrider_actors::laws::{Harness, Wish, channel, channel_named, wishes};
 use postrider_actors::model::{MarkEffect, Model, ModelQueue};
 use postrider_actors::{
     ActorState, Attempted, AuditPolicy, ChannelName, ChannelPolicy, ChildId, ClaimToken, CleanedUp, DeliveryId, Ended,
-    Engine, EngineChannel, EngineConfig, FindingCount, Lease, Outcome, PendingCount, Queue, QueueError, Recorded,
-    RestartReason, Retention, Search, Status, Transport,
+    Engine, EngineChannel, EngineConfig, FindingCount, Lease, Outcome, PendingCount, Queue, QueueError, RecordOptions,
+    Recorded, RestartReason, Retention, Search, Status, Transport,
 };
 use tokio::sync::Semaphore;
 use tracing_subscriber::layer::SubscriberExt;
@@ -67,9 +67,14 @@ impl Queue for Blocking {
         Ok(leases)
     }
 
-    async fn record(&self, channel: &ChannelPolicy, ended: &[Ended<MarkEffect>]) -> Result<Recorded, QueueError> {
+    async fn record(
+        &self,
+        channel: &ChannelPolicy,
+        ended: &[Ended<MarkEffect>],
+        _: RecordOptions,
+    ) -> Result<Recorded, QueueError> {
         self.block(Call::Record, &channel.name);
-        self.queue.record(channel, ended).await
+        self.queue.record(channel, ended, RecordOptions::default()).await
     }
 
     async fn give_back(&self, channel: &ChannelName, leases: &[(DeliveryId, ClaimToken)]) -> Result<(), QueueError> {

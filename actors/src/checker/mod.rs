@@ -1,5 +1,7 @@
 //! Checks the history of a run: no delivery is lost, none is out of order, and every repeat has a cause.
 //!
+//! A host does not need this module. It serves Postrider's own tests.
+//!
 //! Needs the feature `model`.
 //!
 //! The simulation and the chaos run call [`check`] at their end. It is a pure function of a [`History`] and knows only

@@ -102,8 +102,13 @@ pub async fn a_cancel_does_not_let_a_key_pass_an_aborted_attempt<H: Harness>(har
 
 pub async fn a_delivery_that_keeps_killing_its_sender_backs_off_and_fails_alone<H: Harness>(harness: H) {
     let poison = harness.record(wishes(1, None)).await[0];
-    let receiver =
-        ScriptedReceiver::new(move |lease| if lease.delivery.id == poison { ReceiverAction::Stall } else { SUCCEED });
+    let receiver = ScriptedReceiver::new(move |lease| {
+        // A backoff alone would be cut to fit, until the delivery's last seconds.
+        if lease.attempt == 4 {
+            lease.running().retry_no_sooner_than(channel().max_age);
+        }
+        if lease.delivery.id == poison { ReceiverAction::Stall } else { SUCCEED }
+    });
     let engine = start_engine(&harness, &receiver, long_backoff_config()).await;
     let dies_in = async |attempt| {
         eventually("it is sent", async || receiver.attempt_count(poison) == attempt).await;
@@ -115,7 +120,7 @@ pub async fn a_delivery_that_keeps_killing_its_sender_backs_off_and_fails_alone<
     eventually("the attempt is aborted", async || receiver.in_flight() == 0).await;
     wait_for_status(&harness, &harness.record(wishes(5, None)).await, Status::Succeeded).await;
     assert_eq!(receiver.attempt_count(poison), 3, "it backs off");
-    // No time is left for another backoff after this.
+    // No time is left for another wait after this.
     harness.let_pass(channel().max_age - RETRY_WAIT).await;
     dies_in(4).await;
     wait_for_status(&harness, &[poison], Status::Failed).await;

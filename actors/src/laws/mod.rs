@@ -1,21 +1,18 @@
 //! One law suite for every queue. The laws of the queue test the promises of [`Queue`]; the laws of the
 //! tree test the actors on such a queue.
 //!
+//! A host needs this module only to test a [`Queue`] of its own.
+//!
 //! Needs the feature `model`.
 //!
 //! The laws are generic over a [`Harness`]. [`queue_laws!`](crate::queue_laws) and [`tree_laws!`](crate::tree_laws)
 //! turn them into tests: against the model under paused time, against PostgreSQL in real time.
 
-#[doc(hidden)]
-pub mod edges;
-#[doc(hidden)]
-pub mod healing;
-#[doc(hidden)]
-pub mod queue;
-#[doc(hidden)]
-pub mod timing;
-#[doc(hidden)]
-pub mod tree;
+pub(crate) mod edges;
+pub(crate) mod healing;
+pub(crate) mod queue;
+pub(crate) mod timing;
+pub(crate) mod tree;
 
 use std::future::Future;
 use std::sync::Arc;
@@ -88,7 +85,7 @@ pub fn channel() -> ChannelPolicy {
 /// A channel with this name and a maximum age of 1 h.
 #[allow(clippy::expect_used)] // the suite's own names
 pub fn channel_named(name: &str) -> ChannelPolicy {
-    ChannelPolicy { name: name.parse().expect("a well-formed name"), max_age: Duration::from_secs(3600) }
+    ChannelPolicy::new(name.parse().expect("a well-formed name"), Duration::from_secs(3600))
 }
 
 /// `count` deliveries of [`channel`] with this key.
@@ -140,7 +137,7 @@ macro_rules! queue_laws {
         $(
             #[$test]
             async fn $law() {
-                $crate::laws::queue::$law($make().await).await;
+                $crate::internal::laws::queue::$law($make().await).await;
             }
         )*
     };
@@ -191,7 +188,7 @@ macro_rules! tree_laws {
         $(
             #[$test]
             async fn $law() {
-                $crate::laws::$laws::$law($make().await).await;
+                $crate::internal::laws::$laws::$law($make().await).await;
             }
         )*
     };

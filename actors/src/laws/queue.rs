@@ -9,7 +9,7 @@ use super::{Harness, Look, Wish, channel, channel_named, wishes};
 use crate::ids::{ClaimToken, DeliveryId};
 use crate::outcome::{Settled, Status, Verdict};
 use crate::policy::Retention;
-use crate::ports::{Ended, Lease, Queue, Recorded, Search};
+use crate::ports::{Ended, Lease, Queue, RecordOptions, Recorded, Search};
 use crate::reason::Reason;
 
 const LEASE_DURATION: Duration = Duration::from_secs(60);
@@ -38,7 +38,7 @@ async fn assert_nothing_claimable<H: Harness>(harness: &H) {
 }
 
 async fn write_outcomes<H: Harness>(harness: &H, ended: Vec<Ended<EffectOf<H>>>) -> Recorded {
-    harness.queue().record(&channel(), &ended).await.unwrap()
+    harness.queue().record(&channel(), &ended, RecordOptions::default()).await.unwrap()
 }
 
 async fn write_outcome<H: Harness>(harness: &H, lease: &Lease, verdict: Verdict) -> Settled {

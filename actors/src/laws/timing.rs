@@ -15,6 +15,7 @@ use crate::config::EngineConfig;
 use crate::engine::{Engine, EngineChannel};
 use crate::ids::DeliveryId;
 use crate::outcome::{Outcome, Status};
+use crate::policy::ChannelPolicy;
 use crate::ports::{Queue, Transport};
 use crate::reason::Reason;
 
@@ -26,9 +27,9 @@ async fn start_with_timing<H: Harness>(
     config: EngineConfig,
 ) -> Engine {
     let transport: Arc<dyn Transport<<H::Queue as Queue>::Effect>> = receiver.clone();
-    let channels = [(channel(), own), (channel_named("other"), ChannelTiming::default())]
-        .map(|(policy, timing)| (EngineChannel { policy, transport: Arc::clone(&transport) }, timing));
-    Engine::start_timed(harness.queue(), channels.into(), config, None).await.unwrap()
+    let channels = [ChannelPolicy { timing: own, ..channel() }, channel_named("other")]
+        .map(|policy| EngineChannel { policy, transport: Arc::clone(&transport) });
+    Engine::start(harness.queue(), channels.into(), config, None).await.unwrap()
 }
 
 async fn record_in_other_channel<H: Harness>(harness: &H) -> DeliveryId {

@@ -22,7 +22,6 @@ use crate::ids::DeliveryId;
 use crate::outcome::{Attempted, Outcome, Status};
 use crate::ports::{Lease, Queue, Transport};
 use crate::reason::Reason;
-use crate::running::RunningAttempt;
 
 /// The longest wait for an event. Only a law that fails waits this long.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -290,14 +289,10 @@ pub async fn a_key_goes_on_at_once_after_an_attempt_that_gave_its_slot_away<H: H
 
     #[async_trait]
     impl<E: Send + Sync + 'static> Transport<E> for LeaseExtendingTransport {
-        async fn attempt(&self, _: &Lease) -> Attempted<E> {
+        async fn attempt(&self, lease: &Lease) -> Attempted<E> {
+            lease.running().extend(Instant::now(), LEASE_DURATION / 2);
             tokio::task::yield_now().await;
             Outcome::Succeeded.into()
-        }
-
-        async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<E> {
-            running.extend(Instant::now(), LEASE_DURATION / 2);
-            self.attempt(lease).await
         }
     }
 
@@ -546,13 +541,9 @@ pub async fn shutdown_is_bounded_though_the_queue_is_unreachable<H: Harness>(har
     #[async_trait]
     impl<E: Send + Sync + 'static> Transport<E> for ExtendedTimeoutTransport {
         async fn attempt(&self, lease: &Lease) -> Attempted<E> {
+            lease.running().keep_slot();
+            lease.running().extend(Instant::now(), LEASE_DURATION / 2);
             Transport::<E>::attempt(&*self.0, lease).await
-        }
-
-        async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<E> {
-            running.keep_slot();
-            running.extend(Instant::now(), LEASE_DURATION / 2);
-            self.attempt(lease).await
         }
     }
 

@@ -12,8 +12,8 @@ use postrider_actors::laws::{Harness, channel, wishes};
 use postrider_actors::model::{MarkEffect, ModelQueue};
 use postrider_actors::{
     ActorState, AuditPolicy, ChannelName, ChannelPolicy, ClaimToken, CleanedUp, DeliveryId, Ended, Engine,
-    EngineChannel, EngineConfig, FindingCount, Lease, PendingCount, Queue, QueueError, Recorded, Retention, Search,
-    Status,
+    EngineChannel, EngineConfig, FindingCount, Lease, PendingCount, Queue, QueueError, RecordOptions, Recorded,
+    Retention, Search, Status,
 };
 use tokio::time::sleep;
 
@@ -67,7 +67,12 @@ impl Queue for WithoutHandover {
         self.queue.claim(channel, slots, lease, search).await
     }
 
-    async fn record(&self, channel: &ChannelPolicy, ended: &[Ended<MarkEffect>]) -> Result<Recorded, QueueError> {
+    async fn record(
+        &self,
+        channel: &ChannelPolicy,
+        ended: &[Ended<MarkEffect>],
+        _: RecordOptions,
+    ) -> Result<Recorded, QueueError> {
         if !self.can_record {
             return Err(QueueError::Unreachable { during: "recording outcomes", source: "no connection".into() });
         }
@@ -76,7 +81,7 @@ impl Queue for WithoutHandover {
             return pending().await;
         }
         transfer(ended.len(), self.max_write.load(Ordering::Relaxed)).await;
-        self.queue.record(channel, ended).await
+        self.queue.record(channel, ended, RecordOptions::default()).await
     }
 
     async fn give_back(&self, channel: &ChannelName, leases: &[(DeliveryId, ClaimToken)]) -> Result<(), QueueError> {

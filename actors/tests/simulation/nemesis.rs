@@ -62,7 +62,7 @@ pub fn reached(world: &Arc<World>, replica: u32, gap: Gap) {
             _ => return,
         }
     };
-    let channel = channels().remove(0).0.name;
+    let channel = channels().remove(0).name;
     let (kind, child) = match victim {
         Victim::Sender(index) => ("sender killed in a gap", ChildId::Sender(channel, SenderIndex::BOTH[index])),
         Victim::Claimer => ("claimer killed in a gap", ChildId::Claimer(channel)),
@@ -118,7 +118,7 @@ pub async fn strike(world: Arc<World>) {
             shared.draws.below(count) as usize
         };
         let replica = world.lock().replicas[index].number;
-        let channel = channels().swap_remove(usize::from(world.below(4) == 0)).0.name;
+        let channel = channels().swap_remove(usize::from(world.below(4) == 0)).name;
         let lasting = millis(500 + world.below(25_000));
         let now = world.now();
         match world.below(18) {

@@ -9,8 +9,7 @@ use postrider_actors::checker::{Answer, Fault, Receipt, Scope, Settlement, Worke
 use postrider_actors::model::MarkEffect;
 use postrider_actors::{
     Attempted, AuditPolicy, ChannelName, ChannelPolicy, ClaimToken, CleanedUp, DeliveryId, Ended, FindingCount, Lease,
-    Outcome, PendingCount, Queue, QueueError, Reason, RecordOptions, Recorded, Retention, Search, Successor, Transport,
-    Verdict,
+    Outcome, PendingCount, Queue, QueueError, Reason, RecordOptions, Recorded, Retention, Search, Transport, Verdict,
 };
 
 use crate::healing::{Attempt, End, Flaw, Held};
@@ -113,29 +112,25 @@ impl Queue for SimQueue {
             && ended.delivery.as_uuid().as_u128().is_multiple_of(2)
     }
 
-    async fn record(&self, channel: &ChannelPolicy, ended: &[Ended<MarkEffect>]) -> Result<Recorded, QueueError> {
-        Ok(self.record_with(channel, ended, RecordOptions::default()).await?.0)
-    }
-
-    async fn record_with(
+    async fn record(
         &self,
         channel: &ChannelPolicy,
         ended: &[Ended<MarkEffect>],
         options: RecordOptions,
-    ) -> Result<(Recorded, Vec<Successor>), QueueError> {
+    ) -> Result<Recorded, QueueError> {
         nemesis::reached(&self.world, self.replica, Gap::BeforeRecord);
         self.there("recording outcomes").await?;
         let ended: Vec<_> = ended.iter().map(|one| self.flawed(one.clone())).collect();
-        let recorded = self.world.queue.record_with(channel, &ended, options).await?;
-        recorded.1.iter().for_each(|successor| self.note(&successor.lease));
+        let recorded = self.world.queue.record(channel, &ended, options).await?;
+        recorded.successors.iter().for_each(|successor| self.note(&successor.lease));
         nemesis::reached(&self.world, self.replica, Gap::InRecord);
-        let (recorded, successors) = self.back("recording outcomes", recorded).await?;
+        let recorded = self.back("recording outcomes", recorded).await?;
         for (one, settled) in ended.iter().zip(&recorded.settled) {
             let settlement = Settlement { delivery: one.delivery, token: one.token, settled: *settled };
             self.world.lock().history.settlements.push(settlement);
         }
         nemesis::reached(&self.world, self.replica, Gap::AfterRecord);
-        Ok((recorded, successors))
+        Ok(recorded)
     }
 
     fn aborted(&self, channel: &ChannelName, tokens: &[ClaimToken]) {

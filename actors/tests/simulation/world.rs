@@ -11,8 +11,7 @@ use postrider_actors::checker::{
 use postrider_actors::laws::{Harness, Wish};
 use postrider_actors::model::{Defect, Model, ModelQueue};
 use postrider_actors::{
-    Backoff, ChannelName, ChannelPolicy, ChannelTiming, DeliveryId, Engine, EngineChannel, EngineConfig, Jitter,
-    RestartIntensity,
+    Backoff, ChannelName, ChannelPolicy, DeliveryId, Engine, EngineChannel, EngineConfig, Jitter, RestartIntensity,
 };
 use tokio::time::Instant;
 
@@ -118,12 +117,12 @@ pub struct World {
 }
 
 /// The first goes by the engine's timing, the second by its own.
-pub fn channels() -> Vec<(ChannelPolicy, ChannelTiming)> {
-    let policy = |name: &str| ChannelPolicy { name: name.parse().unwrap(), max_age: Duration::from_secs(3600) };
-    let mut own = ChannelTiming::default();
-    own.backoff = Some(Backoff { first: millis(200), cap: Duration::from_secs(5) });
-    own.send_timeout = Some(LONGER_SEND_TIMEOUT);
-    vec![(policy("first"), ChannelTiming::default()), (policy("second"), own)]
+pub fn channels() -> Vec<ChannelPolicy> {
+    let policy = |name: &str| ChannelPolicy::new(name.parse().unwrap(), Duration::from_secs(3600));
+    let mut second = policy("second");
+    second.timing.backoff = Some(Backoff { first: millis(200), cap: Duration::from_secs(5) });
+    second.timing.send_timeout = Some(LONGER_SEND_TIMEOUT);
+    vec![policy("first"), second]
 }
 
 impl World {
@@ -160,11 +159,11 @@ impl World {
         let queue = Arc::new(SimQueue { world: Arc::clone(self), replica: number });
         let channels = channels()
             .into_iter()
-            .map(|(policy, timing)| {
+            .map(|policy| {
                 let worker = Worker { replica: number, sender: 0 };
-                let send_timeout = timing.send_timeout.unwrap_or(SEND_TIMEOUT);
+                let send_timeout = policy.timing.send_timeout.unwrap_or(SEND_TIMEOUT);
                 let transport = Arc::new(Receiver { world: Arc::clone(self), worker, send_timeout });
-                (EngineChannel { policy, transport: transport as _ }, timing)
+                EngineChannel { policy, transport: transport as _ }
             })
             .collect();
         let world = Arc::downgrade(self);
@@ -188,7 +187,7 @@ impl World {
             gauge_interval: Duration::from_secs(5),
             ..EngineConfig::default()
         };
-        let engine = Engine::start_timed(queue, channels, config, None).await.unwrap();
+        let engine = Engine::start(queue, channels, config, None).await.unwrap();
         self.lock().replicas.push(Replica { number, engine });
     }
 }
@@ -251,7 +250,7 @@ async fn host(world: Arc<World>) {
 }
 
 fn channel(world: &World) -> ChannelName {
-    channels().swap_remove(usize::from(world.below(4) == 0)).0.name
+    channels().swap_remove(usize::from(world.below(4) == 0)).name
 }
 
 /// An operator that retries and cancels deliveries in any state, at any moment.
