@@ -29,7 +29,7 @@
 //!
 //! | to | use |
 //! | --- | --- |
-//! | start, send, mount routes, reload and shut down | [`Postrider`], from a [`Builder`](service::Builder) |
+//! | start, send, mount routes, reload and shut down | [`Postrider`], from [`Postrider::builder`] or [`Postrider::from_env`] |
 //! | set it up in code | [`Settings`], [`Key`] |
 //! | write a message | [`Mail`] with an [`Attachment`], [`WebhookEvent`], [`Logout`] |
 //! | let a customer manage its webhook endpoints | [`Customer`] |
@@ -55,13 +55,16 @@
 //! | `http` | the admin page, the API and the receivers' pages, as axum routers |
 //! | `service` | `embed` and `http`: `Postrider` also serves the admin page, the API and the routes of security events |
 //! | `cli` (default) | `service`, the program, and more local servers for tests |
+//! | `mimalloc` (default) | the program's allocator. The library never sets one |
 //! | `ractor-async-trait`, `ractor-cluster` | for a host that turns on that feature of ractor |
 //!
 //! # Further
 //!
 //! A [`Recorder`] records an [`Event`], and each [`Channel`] derives its deliveries, if need be from your
-//! [`Directory`](identity::directory::Directory). A [`Subsystem`] runs only the actors. Operators' commands are in
-//! [`queue`]. [`actors`] is the supervised engine, without SQL and HTTP.
+//! [`Directory`](identity::directory::Directory). Operators' commands are in [`queue`].
+//!
+//! A host that starts a `Postrider` builds no [`Subsystem`], mailer or router by hand, and needs little of [`actors`],
+//! the supervised engine. The head of each module says whether a host needs it.
 
 // With fewer features, items of `internal` are unreachable too.
 #![cfg_attr(feature = "cli", warn(unreachable_pub))]
@@ -70,8 +73,23 @@
 #![cfg_attr(not(feature = "cli"), forbid(unsafe_code))]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
+/// Defines a rustdoc link to an item of the feature `embed`.
+#[cfg(feature = "embed")]
+macro_rules! embed_link {
+    ($path:literal) => {
+        concat!("[`", $path, "`]: crate::", $path)
+    };
+}
+
+/// Without that feature, the link leads to the table of features.
+#[cfg(not(feature = "embed"))]
+macro_rules! embed_link {
+    ($path:literal) => {
+        concat!("[`", $path, "`]: crate#features")
+    };
+}
+
 pub mod channels;
-mod compat;
 #[cfg(any(feature = "embed", feature = "http"))]
 mod customer;
 pub mod host;
@@ -96,16 +114,12 @@ pub mod web;
 
 #[doc(inline)]
 pub use channels::mail::Attachment;
-#[doc(hidden)]
-pub use compat::*;
 pub use host::channel::{Channel, ChannelPolicy, Channels, Page};
 pub use host::recorder::{RecordError, Recorded, Recorder};
 pub use host::subsystem::{Health, SetupError, Subsystem, SubsystemConfig};
 pub use model::delivery::{InvalidDelivery, NewDelivery, metadata};
 pub use model::event::{Event, Occurred};
 pub use model::limits::Limits;
-#[doc(hidden)]
-pub use queue::Connections;
 pub use schema::{check_schema, migrate, migrate_without_identity};
 #[doc(inline)]
 pub use send::{Logout, Mail, Refusal, SendError, Statement, WebhookEvent};

@@ -6,8 +6,8 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use postrider::actors::DeliveryId;
 use postrider::channels::mail::content::{Letterhead, Renderer};
-use postrider::channels::mail::links::LinkKey;
 use postrider::channels::mail::{EmailAddress, Mailbox, Mailer, Message, SealKey, fuzzed_message};
+use postrider::keys::link_key::LinkKey;
 
 pub const RECIPIENT: &str = "user@rcpt.example";
 const DOMAIN: &str = "sender.example";

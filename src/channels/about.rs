@@ -112,7 +112,6 @@ pub(crate) const TOPIC_COLUMNS_SQL: &str = concat!(
 ///
 /// # Errors
 /// The database failed.
-#[doc(hidden)]
 pub async fn topics(connection: &mut PgConnection, ids: &[Uuid]) -> Result<HashMap<Uuid, Topic>, sqlx::Error> {
     let statement = format!("select d.id, {TOPIC_COLUMNS_SQL} from postrider.deliveries d where d.id = any ($1)");
     let rows: Vec<(Uuid, Option<String>, Option<String>)> =
@@ -125,7 +124,6 @@ pub async fn topics(connection: &mut PgConnection, ids: &[Uuid]) -> Result<HashM
 ///
 /// # Errors
 /// The database failed.
-#[doc(hidden)]
 pub async fn about(connection: &mut PgConnection, id: DeliveryId) -> Result<Option<About>, sqlx::Error> {
     let id = id.as_uuid();
     let read = "select d.channel, d.payload::text, d.metadata::text, d.erased_at is not null from postrider.deliveries d where d.id = $1";

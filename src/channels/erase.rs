@@ -66,7 +66,7 @@ impl Account {
             return Ok(None);
         }
         let Key::Address(address) = key else { return Self::find_as_spelled(connection, key).await };
-        for spelling in address_spellings(connection, address.trim()).await? {
+        for spelling in address_spellings(address.trim()) {
             if let Some(account) = Self::find_as_spelled(connection, Key::Address(&spelling)).await? {
                 return Ok(Some(account));
             }
@@ -230,7 +230,7 @@ impl Person {
         let known = hers.as_ref().and_then(|account| account.address.as_deref());
         let Some(address) = self.address.as_deref().or(known) else { return Ok(addresses) };
 
-        for (nth, spelling) in address_spellings(connection, address.trim()).await?.into_iter().enumerate() {
+        for (nth, spelling) in address_spellings(address.trim()).into_iter().enumerate() {
             let owner =
                 if can_read { Account::find_as_spelled(connection, Key::Address(&spelling)).await? } else { None };
             let is_anothers = owner.is_some_and(|owner| hers.as_ref().is_none_or(|hers| hers.id != owner.id));

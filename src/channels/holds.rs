@@ -6,7 +6,7 @@ use sqlx::{Connection, PgConnection};
 use super::{built_in, receiver_names, receivers_named, receivers_of};
 use crate::model::diagnosis::describe_restore;
 use crate::model::names::{ANNOUNCEMENT, EMAIL, WEBHOOK, parse_channel_name};
-use crate::queue::messages::format_timestamp;
+use crate::queue::inspect::messages::format_timestamp;
 use crate::queue::{self, Filter, HeldChannel, Operator};
 use crate::receivers;
 
@@ -115,7 +115,7 @@ pub async fn any_is_known(
 
         if channel.as_str() == WEBHOOK
             && (!receivers_named(connection, Some(channel), owner).await?.is_empty()
-                || receivers::is_known_customer(connection, owner).await?)
+                || !receivers::known_customers(connection, &[owner.as_str()]).await?.is_empty())
         {
             return Ok(true);
         }

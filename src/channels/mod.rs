@@ -1,21 +1,24 @@
 //! The channels that Postrider ships.
+//!
+//! [`Postrider::builder`] builds them from the settings. A host comes here to write a [`simple`] channel, for a
+//! channel's name or the settings of its receivers, and for [`owners_meant`].
+//!
+#![doc = embed_link!("Postrider::builder")]
 
 pub(crate) mod about;
 #[cfg(feature = "http")]
 pub(crate) mod body_limit;
-mod compat;
-#[doc(hidden)]
-pub mod erase;
-#[doc(hidden)]
-pub mod holds;
+pub(crate) mod erase;
+pub(crate) mod holds;
 pub mod logout;
 pub mod mail;
 pub(crate) mod offload;
-mod old_url;
+pub(crate) mod old_url;
 pub(crate) mod origin;
 pub(crate) mod receivers;
 mod resend;
 pub mod scim;
+mod shared_read;
 pub mod simple;
 pub mod ssf;
 mod start_queue;
@@ -25,31 +28,22 @@ use std::time::Duration;
 
 use postrider_actors::{ChannelPolicy, ErrorKind, Outcome, Reason};
 
-#[doc(hidden)]
-pub use self::about::{About, Topic, Withheld};
-pub use self::about::{about, topics};
-#[allow(deprecated)]
-pub use self::compat::policies;
+#[cfg(feature = "http")]
+pub(crate) use self::about::Withheld;
 pub use self::logout::BackchannelLogout;
-#[doc(hidden)]
-pub use self::logout::LogoutPayload;
 pub use self::mail::{Announcement, Email};
-#[doc(hidden)]
-pub use self::mail::{AnnouncementPayload, EmailMessage, EmailPayload};
-pub use self::old_url::old_url_note;
+#[cfg(feature = "http")]
+pub(crate) use self::old_url::old_url_note;
 #[cfg(feature = "http")]
 pub(crate) use self::old_url::old_url_note_for_row;
-pub use self::receivers::{name_receivers, owners_meant, receiver_names, receivers_named, receivers_of, release_owner};
+pub use self::receivers::owners_meant;
+pub(crate) use self::receivers::{name_receivers, receiver_names, receivers_named, receivers_of};
 pub use self::resend::{can_send_again, send_again};
 pub use self::scim::Scim;
-#[doc(hidden)]
-pub use self::scim::ScimPayload;
 pub use self::ssf::{SsfPoll, SsfPush};
 pub use self::webhook::Webhook;
 use crate::keys::signing::SigningKeys;
-pub use crate::model::diagnosis::{how_to_send, how_to_serve};
 use crate::model::service::SharedSetting;
-pub use crate::queue::inspect::problems::problem::next_step;
 
 /// The names and maximum ages of all of them.
 pub fn built_in() -> Vec<ChannelPolicy> {
@@ -62,7 +56,7 @@ pub fn built_in() -> Vec<ChannelPolicy> {
         (Scim::channel_name(), Scim::MAX_AGE),
         (Webhook::channel_name(), Webhook::MAX_AGE),
     ]
-    .map(|(name, max_age)| ChannelPolicy { name, max_age })
+    .map(|(name, max_age)| ChannelPolicy::new(name, max_age))
     .into()
 }
 

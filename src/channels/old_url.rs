@@ -13,7 +13,6 @@ use crate::{queue, receivers};
 ///
 /// # Errors
 /// The database failed.
-#[doc(hidden)]
 pub async fn old_url_note(connection: &mut PgConnection, id: DeliveryId) -> Result<Option<&'static str>, sqlx::Error> {
     let Some(row) = queue::get(connection, id).await? else { return Ok(None) };
     old_url_note_for_row(connection, &row).await

@@ -4,9 +4,8 @@
 //! deleted. So a delivery that is recorded with a host's directory has a mark, and only a host's directory can say that
 //! its subject is gone.
 //!
-//! The mark is in the metadata, because earlier releases refuse a payload with an unknown member. A delivery without it
-//! may be from an earlier release of the host, so it counts as one of the reference tables only if these have its
-//! subject.
+//! The mark is in the metadata, because 0.11.0 refuses a payload with an unknown member. A stored delivery without it
+//! may be a host's too, so it counts as one of the reference tables only if these have its subject.
 //!
 //! A host's directory may wrap the reference one. So the deliveries of the reference domain's own functions get another
 //! mark, with which any process can end them, except in SCIM. A directory that has itself looked into the reference

@@ -7,14 +7,13 @@ use sqlx::PgConnection;
 
 use super::{logout, mail, scim, ssf, webhook};
 use crate::model::names::{SCIM, WEBHOOK};
-use crate::queue::{self, Operator, Problem};
+use crate::queue::{self, Operator, Problem, release_each};
 use crate::receivers::{self, Receiver, Receivers};
 
 const RECEIVER_KINDS: [&dyn Receivers; 5] =
     [&logout::Clients, &mail::MailReceivers, &scim::Destinations, &ssf::Streams, &webhook::Endpoints];
 
 /// The receivers of a built-in channel.
-#[doc(hidden)]
 pub fn receivers_of(channel: &str) -> Option<&'static dyn Receivers> {
     RECEIVER_KINDS.into_iter().find(|receivers| receivers.channels().contains(&channel))
 }
@@ -23,7 +22,6 @@ pub fn receivers_of(channel: &str) -> Option<&'static dyn Receivers> {
 ///
 /// # Errors
 /// The database failed.
-#[doc(hidden)]
 pub async fn receivers_named(
     connection: &mut PgConnection,
     channel: Option<&ChannelName>,
@@ -102,8 +100,7 @@ pub async fn owners_to_hold(
 ///
 /// # Errors
 /// The database failed.
-#[doc(hidden)]
-pub async fn release_owner(
+pub(crate) async fn release_owner(
     connection: &mut PgConnection,
     channel: &ChannelName,
     owner: &str,
@@ -118,11 +115,34 @@ pub async fn release_owner(
     queue::release(connection, channel, owner, by).await
 }
 
+/// Like `release_owner`, for many owners. Returns those that were held. The number of statements is fixed, except for
+/// SCIM destinations, which are few.
+///
+/// # Errors
+/// The database failed.
+pub async fn release_owners(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    owners: &[&str],
+    by: &Operator,
+) -> Result<Vec<String>, sqlx::Error> {
+    if channel.as_str() != SCIM {
+        return release_each(connection, channel, owners, by).await;
+    }
+
+    let mut released = Vec::new();
+    for &owner in owners {
+        if release_owner(connection, channel, owner, by).await? {
+            released.push(owner.to_owned());
+        }
+    }
+    Ok(released)
+}
+
 /// The names of receivers, by channel and owner. Those that are not registered in this database have none.
 ///
 /// # Errors
 /// The database failed, or the role may not read the tables of the reference domain.
-#[doc(hidden)]
 pub async fn receiver_names(
     connection: &mut PgConnection,
     owners: &[(&str, &str)],
@@ -139,11 +159,33 @@ pub async fn receiver_names(
     Ok(names)
 }
 
+/// Keeps those of [`receiver_names`] that mean only their own receiver, as [`receivers_named`] reads them.
+///
+/// # Errors
+/// The database failed.
+pub async fn unambiguous_names(
+    connection: &mut PgConnection,
+    mut names: HashMap<(String, String), String>,
+) -> Result<HashMap<(String, String), String>, sqlx::Error> {
+    for kind in RECEIVER_KINDS {
+        let is_of_kind = |channel: &str| kind.channels().contains(&channel);
+        let theirs = names.iter().filter(|((channel, _), _)| is_of_kind(channel));
+        let theirs: Vec<&str> = theirs.map(|(_, name)| name.as_str()).collect();
+        let meant = receivers::named_each(kind, connection, &theirs).await?;
+
+        names.retain(|(channel, owner), name| {
+            let named = meant.get(name.as_str()).into_iter().flatten();
+            let ids = named.filter(|receiver| receiver.channel.as_str() == channel).map(|receiver| &receiver.id);
+            !is_of_kind(channel) || ids.eq([owner])
+        });
+    }
+    Ok(names)
+}
+
 /// Adds the receivers' names to problems.
 ///
 /// # Errors
 /// Those of [`receiver_names`].
-#[doc(hidden)]
 pub async fn name_receivers(connection: &mut PgConnection, problems: &mut [Problem]) -> Result<(), sqlx::Error> {
     let owners = problems.iter().filter_map(|problem| Some((problem.channel.as_str(), problem.owner.as_deref()?)));
     let owners: Vec<_> = owners.collect();

@@ -1,9 +1,9 @@
 //! The kinds of refusal and failure of an action. Each interface turns them into its own errors.
 
 use crate::model::event::RecordError;
-use crate::queue::OperateError;
+use crate::model::sqlstate::is_lock_timeout;
+use crate::queue::{OperateError, was_cut_off};
 use crate::receivers::ReceiverError;
-use crate::receivers::third_party::is_lock_or_idle_timeout;
 
 /// An action was refused or failed. Each text gives the cause and the next step.
 #[derive(Debug)]
@@ -20,6 +20,8 @@ pub(crate) enum ActionError {
     Invalid(String),
     /// The transaction gave way to another one and was rolled back, so the action can start over.
     LockTimeout,
+    /// The server had ended the session and rolled back its transaction, so the action can start over.
+    CutOff,
     /// The database is busy or cannot be reached.
     Unavailable(sqlx::Error),
     /// A test message is committed, but its result could not be read. The action must not start over.
@@ -53,9 +55,13 @@ impl From<sqlx::Error> for ActionError {
         if crate::receivers::refusal(&error).is_some() {
             return ReceiverError::from(error).into();
         }
-        if is_lock_or_idle_timeout(&error) {
+        if is_lock_timeout(&error) {
             return Self::LockTimeout;
         }
+        if was_cut_off(&error) {
+            return Self::CutOff;
+        }
+
         let refused = error.as_database_error();
         let code = refused.and_then(|error| error.code()).unwrap_or_default().into_owned();
         let message = refused.map(|error| error.message()).unwrap_or_default();
@@ -87,6 +93,9 @@ impl From<ReceiverError> for ActionError {
             ReceiverError::WouldRedirect(_) => {
                 Self::Conflict(format!("{error}; pass redirect_waiting=true, or wait until they are sent"))
             }
+            ReceiverError::Unconfirmed(crate::receivers::AccessChange { added, disabled }) => Self::Conflict(format!(
+                "{error}; to confirm that, repeat the request with max_added: {added} and max_disabled: {disabled}"
+            )),
             ReceiverError::Refused { why, next: Some(next) } => Self::Invalid(format!("{why}; {next}")),
             ReceiverError::Refused { why, next: None } => Self::Invalid(why),
             ReceiverError::Database(error) => error.into(),

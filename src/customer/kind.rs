@@ -7,6 +7,7 @@ use super::caller::Caller;
 use super::error::ActionError;
 use super::settings::apply_restrictions;
 use crate::channels::Webhook;
+use crate::channels::scim::{DestinationDetails, Destinations};
 use crate::channels::webhook::{EndpointDetails, EndpointId, EndpointSettings, Endpoints, endpoint, endpoint_page};
 use crate::receivers::{self, Listed, Receiver, ReceiverKind, with_holds};
 
@@ -45,14 +46,38 @@ pub(crate) trait ManagedKind: ReceiverKind<Settings: Send> + Default + 'static {
         connection: &mut PgConnection,
         query: &ReceiverQuery<'_>,
     ) -> Result<Vec<Listed<Self::Details>>, sqlx::Error> {
-        let mut all = receivers::list(&Self::default(), connection, query.name).await?;
-        all.retain(|listed| {
-            let id = listed.receiver.id.as_str();
-            query.id.is_none_or(|query| id == query) && query.after.is_none_or(|after| id > after)
-        });
-        all.sort_by(|listed, other| listed.receiver.id.cmp(&other.receiver.id));
-        all.truncate(query.limit as usize);
-        Ok(all)
+        read_from_list::<Self>(connection, query, query.name).await
+    }
+}
+
+/// Reads all receivers, or those with this `name`, and keeps those that `query` asks for.
+async fn read_from_list<K: ManagedKind>(
+    connection: &mut PgConnection,
+    query: &ReceiverQuery<'_>,
+    name: Option<&str>,
+) -> Result<Vec<Listed<K::Details>>, sqlx::Error> {
+    let mut all = receivers::list(&K::default(), connection, name).await?;
+    all.retain(|listed| {
+        let id = listed.receiver.id.as_str();
+        query.id.is_none_or(|query| id == query) && query.after.is_none_or(|after| id > after)
+    });
+    all.sort_by(|listed, other| listed.receiver.id.cmp(&other.receiver.id));
+    all.truncate(query.limit as usize);
+    Ok(all)
+}
+
+#[async_trait]
+impl ManagedKind for Destinations {
+    /// Reads no other destination for one id, because logins wait while a change reads its result.
+    async fn read(
+        connection: &mut PgConnection,
+        query: &ReceiverQuery<'_>,
+    ) -> Result<Vec<Listed<DestinationDetails>>, sqlx::Error> {
+        let Some(id) = query.id else { return read_from_list::<Self>(connection, query, query.name).await };
+        match receivers::get(&Self, connection, id).await? {
+            Some(Receiver { name, .. }) => read_from_list::<Self>(connection, query, query.name.or(Some(&name))).await,
+            None => Ok(Vec::new()),
+        }
     }
 }
 

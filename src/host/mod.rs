@@ -1,13 +1,13 @@
 //! The parts that a host calls and implements: the recorder, the subsystem, channels of its own, and a testing kit.
 //!
-//! The crate's root exports all but the testing kit.
+//! A host needs only [`testing`] from here. The crate's root exports the other parts, and [`Postrider::builder`]
+//! assembles them.
+//!
+#![doc = embed_link!("Postrider::builder")]
 
-#[doc(hidden)]
-pub mod channel;
-#[doc(hidden)]
-pub mod recorder;
-#[doc(hidden)]
-pub mod subsystem;
+pub(crate) mod channel;
+pub(crate) mod recorder;
+pub(crate) mod subsystem;
 pub(crate) mod switched_off;
 pub mod testing;
 mod wake;

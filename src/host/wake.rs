@@ -22,7 +22,7 @@ use crate::primary::PrimaryTracker;
 use crate::queue::{CallPriority, PgQueue};
 
 const NOTIFY_CHANNEL: &str = "postrider_wake";
-/// Precedes the name of a channel whose deliveries have come back behind the cursor. Older releases skip such a word.
+/// Precedes the name of a channel whose deliveries have come back behind the cursor.
 const BEHIND_CURSOR_PREFIX: &str = "behind:";
 /// Commits within this time share the next notification.
 const MIN_NOTIFY_INTERVAL: Duration = Duration::from_millis(10);

@@ -169,7 +169,7 @@ async fn mark_and_record(
 }
 
 /// Writes the announcement to all inboxes in one statement. The SQL builds UUIDs of version 7 itself, which saves a
-/// call of `postrider_identity.uuid_v7` for each account.
+/// call of `postrider.new_id` for each account.
 async fn write_to_inboxes(connection: &mut PgConnection, announcement: AnnouncementId) -> Result<(), sqlx::Error> {
     statement::query(
         "with recipients as materialized (

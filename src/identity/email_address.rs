@@ -13,6 +13,8 @@ const MAX_LOCAL_PART_BYTES: usize = 64;
 const MAX_DOMAIN_BYTES: usize = 255;
 /// The limit of a path in octets: the address with its `<` and `>` (RFC 5321 4.5.3.1.3).
 const MAX_PATH_BYTES: usize = 256;
+/// A longer text is refused before it is copied, as in `postrider.mail_address`. It leaves room for a long name.
+const MAX_TYPED_BYTES: usize = 8192;
 
 /// An address that a mail system accepts: `local-part@domain`, without a name, comments or white space around it.
 ///
@@ -76,6 +78,7 @@ impl EmailAddress {
     /// # Errors
     /// The first fault found, as a closed kind.
     pub fn parse(text: &str) -> Result<Self, AddressError> {
+        check_typed_size(text)?;
         // A text that is an address only with its invisible characters keeps them. Earlier releases accepted it.
         Self::parse_exactly(&without_invisible(text)).or_else(|_| Self::parse_exactly(text))
     }
@@ -99,6 +102,12 @@ impl EmailAddress {
     /// # Errors
     /// Those of [`EmailAddress::parse`]. A list of addresses is an error.
     pub fn parse_with_name(text: &str) -> Result<(Option<String>, Self), AddressError> {
+        check_typed_size(text)?;
+        Self::parse_stored(text)
+    }
+
+    /// Like [`parse_with_name`](Self::parse_with_name), for a recorded recipient, whose name may have any length.
+    pub(crate) fn parse_stored(text: &str) -> Result<(Option<String>, Self), AddressError> {
         // The text as it was typed comes first, because a name in Hebrew or Arabic needs its marks of direction.
         Self::split_and_parse(text).or_else(|_| Self::split_and_parse(&without_invisible(text)))
     }
@@ -131,6 +140,10 @@ impl EmailAddress {
     pub fn needs_smtputf8(&self) -> bool {
         !self.local_part.is_ascii()
     }
+}
+
+fn check_typed_size(text: &str) -> Result<(), AddressError> {
+    if text.len() > MAX_TYPED_BYTES { Err(AddressError::TooLong) } else { Ok(()) }
 }
 
 /// Removes soft hyphens, zero-width spaces, word joiners, byte-order marks and marks of direction, as

@@ -76,6 +76,10 @@ pub async fn join_group(
     let joined =
         statement::query(insert).bind(group).bind(account).execute(&mut *connection).await?.rows_affected() == 1;
     if joined {
+        // At REPEATABLE READ, a concurrent change of the account would miss this group's destinations. Now it fails.
+        let touch = "update postrider_identity.accounts a set state = a.state
+                      where a.id = $2 and exists (select from postrider_identity.scim_assignments s where s.group_id = $1)";
+        statement::query(touch).bind(group).bind(account).execute(&mut *connection).await?;
         record_group_changed(connection, recorder, group, true).await
     } else {
         Ok(Acted::new(false, Vec::new()))

@@ -2,6 +2,9 @@
 //! announcements, in the schema `postrider_identity`. With it, the channels work end to end before a host writes its
 //! own.
 //!
+//! A host needs these functions only if it keeps its accounts in this schema. A host with tables of its own needs only
+//! the ids and events here, and the traits in [`directory`].
+//!
 //! Each function that changes something takes a connection inside the caller's transaction. It locks the account first,
 //! so changes to one account run one after another. All times come from the database's clock.
 
@@ -37,9 +40,6 @@ mod stream_directory;
 mod streams;
 mod verification;
 
-// Released paths. No code in this module may use them, because `channels` imports `identity`.
-#[doc(hidden)]
-pub use crate::channels::{name_receivers, receiver_names};
 pub use crate::identity::directory::events::{
     AccountChanged, AccountDisabled, AccountEnabled, AccountPurged, AnnouncementSent, CredentialChangeRequired,
     CredentialChanged, GroupChanged, Notified, RecoveryInformationChanged, RecoveryRequested, RevokedBy,
@@ -63,7 +63,9 @@ pub use self::preferences::{set_announcements, wants_announcements};
 pub use self::provisioning::account_changed;
 pub use self::purge::delete_account;
 pub use self::recipient::owner_of_mail;
-pub(crate) use self::recipient::{MAIL_BY_ADDRESS_JOIN_SQL, RecipientIdentifiers, can_read_accounts};
+pub(crate) use self::recipient::{
+    AccountIdentifiers, MAIL_BY_ADDRESS_JOIN_SQL, RecipientIdentifiers, can_read_accounts,
+};
 pub use self::recovery::{Recovered, cancel_recovery, request_recovery, undo_recovery, use_recovery};
 pub use self::reference_directory::ReferenceDirectory;
 pub use self::secure::secure_account;

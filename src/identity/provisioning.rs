@@ -98,7 +98,8 @@ pub(crate) async fn read_users(
     statement::query_as(select).bind(accounts).fetch_all(connection).await
 }
 
-/// Every destination receives every account. Disabled and closed accounts are inactive there.
+/// Every destination receives every account, unless it is assigned groups. Disabled and closed accounts are inactive
+/// there.
 #[async_trait]
 impl ProvisioningDirectory for ReferenceDirectory {
     fn reads_reference_tables(&self) -> bool {

@@ -14,7 +14,7 @@ pub async fn owner_of_mail(
     connection: &mut PgConnection,
     address_or_handle: &str,
 ) -> Result<Option<String>, sqlx::Error> {
-    for spelling in address_spellings(connection, address_or_handle.trim()).await? {
+    for spelling in address_spellings(address_or_handle.trim()) {
         if let Some(owner) = owner_of_spelling(connection, &spelling).await? {
             return Ok(Some(owner));
         }
@@ -82,7 +82,7 @@ impl RecipientIdentifiers {
         let account = sqlx::query_scalar("select postrider.account_id($1)::text").bind(name);
         let account: String = account.fetch_one(&mut *connection).await?;
         let is_address = name.contains('@');
-        let spellings = address_spellings(connection, name).await?;
+        let spellings = address_spellings(name);
         let mut found = match is_address {
             true => Self { addresses: spellings.clone(), accounts: Vec::new() },
             false => Self { addresses: Vec::new(), accounts: vec![account] },
@@ -101,6 +101,36 @@ impl RecipientIdentifiers {
             }
         }
         Ok(found)
+    }
+}
+
+/// The names of exactly one account in deliveries. A handle does not count, because it may be another account's id.
+pub(crate) struct AccountIdentifiers {
+    /// Its UUID.
+    pub(crate) account: String,
+    /// That UUID, the host's id and the verified addresses.
+    pub(crate) names: Vec<String>,
+}
+
+impl AccountIdentifiers {
+    /// `id` is the host's id, or the UUID.
+    pub(crate) async fn resolve(connection: &mut PgConnection, id: &str) -> Result<Self, sqlx::Error> {
+        let account = sqlx::query_scalar("select postrider.account_id($1)::text").bind(id);
+        let account: String = account.fetch_one(&mut *connection).await?;
+
+        let mut names = vec![account.clone(), id.to_owned()];
+        if can_read_accounts(connection).await? {
+            let known = sqlx::query_scalar::<_, String>(
+                "select a.external_id from postrider_identity.accounts a where a.id = $1::uuid and a.external_id is not null
+                  union all
+                 select e.address from postrider_identity.email_addresses e
+                  where e.account_id = $1::uuid and (e.verified_at is not null and e.removed_at is null) is true",
+            );
+            names.extend(known.bind(&account).fetch_all(connection).await?);
+        }
+        names.sort_unstable();
+        names.dedup();
+        Ok(Self { account, names })
     }
 }
 

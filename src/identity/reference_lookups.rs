@@ -17,7 +17,7 @@ pub(crate) fn track<F: Future>(reads: F) -> tokio::task::futures::TaskLocalFutur
 }
 
 /// Notes a lookup of a delivery's subject in the reference tables. Does nothing outside [`track`].
-pub(super) fn mark_lookup() {
+pub(crate) fn mark_lookup() {
     let _ = HAS_LOOKED.try_with(|has_looked| has_looked.set(true));
 }
 

@@ -1,4 +1,9 @@
 //! Signing keys, link keys and secrets, and the files that hold them.
+//!
+//! Most hosts do not need this module, because they name their keys in [`Settings`]. It serves a host that generates
+//! keys, or builds a channel by hand.
+//!
+#![doc = embed_link!("Settings")]
 
 pub mod link_key;
 pub(crate) mod seal_key;
@@ -6,8 +11,3 @@ pub(crate) mod sealing;
 pub mod secrets;
 pub mod signing;
 pub mod text_file;
-
-/// Writes bytes as hex digits in lower case.
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}

@@ -9,7 +9,6 @@ use aws_lc_rs::hkdf::Prk;
 use super::link_key::{LinkKey, LinkKeyError, LinkKeyProblem, hkdf_expand};
 use super::sealing;
 use super::signing::CryptographyFailed;
-use crate::keys::hex;
 
 const FORMAT_VERSION: u8 = 1;
 const KEY_ID_BYTES: usize = 8;
@@ -58,7 +57,7 @@ impl SealKey {
 
     /// The key's id in sealed messages and in the log, in hex digits. The id is no secret.
     pub fn id(&self) -> String {
-        hex(&self.id)
+        hex::encode(self.id)
     }
 
     /// Seals `plaintext` for the arguments `sender` and `recipients` of `postrider.send_mail`.
@@ -112,7 +111,7 @@ impl SealKey {
     ) -> Result<Vec<u8>, DecryptError> {
         let Some((&FORMAT_VERSION, rest)) = sealed.split_first() else { return Err(DecryptError::UnknownVersion) };
         let (id, _) = rest.split_first_chunk::<KEY_ID_BYTES>().ok_or(DecryptError::AuthenticationFailed)?;
-        let key = keys.iter().find(|key| key.id == *id).ok_or_else(|| DecryptError::MissingKey(hex(id)))?;
+        let key = keys.iter().find(|key| key.id == *id).ok_or_else(|| DecryptError::MissingKey(hex::encode(id)))?;
         sealed.drain(..=KEY_ID_BYTES);
         sealing::open(&key.key, purpose, &key.associated_data(binding), sealed)
             .ok_or(DecryptError::AuthenticationFailed)

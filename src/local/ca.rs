@@ -1,5 +1,7 @@
 //! A throw-away certificate authority for local servers.
 //!
+//! A host needs it only in tests that send to a local HTTPS server.
+//!
 //! Needs the feature `cli`.
 #![allow(clippy::expect_used)] // names and parameters are constants in the caller's code
 

@@ -1,5 +1,7 @@
 //! Local HTTPS servers: a [`Server`] for any router, and a [`Receiver`] that keeps requests and answers by a script.
 //!
+//! A host needs them only in tests, to play a webhook endpoint, an OIDC client or a provider's API.
+//!
 //! Needs the feature `cli`.
 
 use std::io;

@@ -2,9 +2,10 @@
 //! metrics keep its code.
 
 use postrider_actors::Reason;
+use postrider_actors::internal::Report;
 
-/// Why there was no connection or no secure one, or at which step a mail relay failed. The list is closed, so it holds
-/// no text from a peer.
+/// Why there was no connection or no secure one, why a permanent refusal is retried, or at which step a mail relay
+/// failed. The list is closed, so it holds no text from a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ErrorCause {
     CertificateExpired,
@@ -33,6 +34,7 @@ pub(crate) enum ErrorCause {
     HandshakeInternalError,
     NoHttp1,
     NoIpv6Route,
+    RefusedUnderLoad,
 }
 
 /// How far a mail's fault reaches.
@@ -47,7 +49,7 @@ pub(crate) enum FaultScope {
 }
 
 /// Each cause in the order of its declaration, with the code that is stored, and with the next step.
-const CODES_AND_MESSAGES: [(ErrorCause, &str, &str); 26] = [
+const CODES_AND_MESSAGES: [(ErrorCause, &str, &str); 27] = [
     (ErrorCause::CertificateExpired, "tls_expired", "the receiver's certificate has expired; its owner must renew it"),
     (
         ErrorCause::CertificateNotYetValid,
@@ -202,6 +204,12 @@ const CODES_AND_MESSAGES: [(ErrorCause, &str, &str); 26] = [
         "the receiver has only IPv6 addresses, and the replica has no route to them; enable IPv6 on the replica's \
          machine or container network, or ask for a URL with an IPv4 address",
     ),
+    (
+        ErrorCause::RefusedUnderLoad,
+        "refused_under_load",
+        "the receiver began to refuse while it got many requests at once; a firewall may have banned the sender, so \
+         the message is retried. If the refusals go on, its owner must check the firewall and the sender's access",
+    ),
 ];
 
 impl ErrorCause {
@@ -216,6 +224,10 @@ impl ErrorCause {
 
     pub(crate) fn from_code(code: &str) -> Option<Self> {
         CODES_AND_MESSAGES.iter().find(|(_, stored, _)| *stored == code).map(|(cause, ..)| *cause)
+    }
+
+    pub(crate) fn of_report(report: &Report) -> Option<Self> {
+        Self::from_code(report.cause?)
     }
 
     /// The cause and the next step.
@@ -261,6 +273,7 @@ impl ErrorCause {
             | Self::RefusesAll
             | Self::NoReplyAfterData
             | Self::ContentRefused
+            | Self::RefusedUnderLoad
             | Self::ConfiguredRateLimit => FaultScope::OneMessage,
         }
     }

@@ -1,7 +1,7 @@
 //! The SQL functions of this release. The text of each stands in `migrations/functions`.
 
 /// Raise this with every change of a function. `migrate` replaces only functions of a lower revision.
-pub(crate) const REVISION: i32 = 22;
+pub(crate) const REVISION: i32 = 25;
 
 /// A function's name without its schema, and the statement that creates or replaces it.
 pub(crate) type SqlFunction = (&'static str, &'static str);
@@ -29,6 +29,7 @@ pub(crate) const QUEUE_FUNCTIONS: &[SqlFunction] = sql_functions! {
         "end_hold",
         "enqueue",
         "enqueue_replacing",
+        "enqueue_replacing_within",
         "erase_deliveries",
         "erase_overdue",
         "erase_secret",
@@ -128,9 +129,9 @@ pub(crate) const IDENTITY_FUNCTIONS: &[SqlFunction] = sql_functions! {
         "remove_account",
         "remove_group",
         "remove_member",
+        "scim_destinations_of",
         "send_email",
         "tell_streams",
-        "uuid_v7",
     ]
 };
 

@@ -1,4 +1,7 @@
 //! The values that all other modules share: events, deliveries, and the policy and limits of a channel.
+//!
+//! A host does not need to import from here. The crate's root exports the values that a [`Channel`](crate::Channel) of
+//! its own uses.
 
 pub(crate) mod boxed;
 pub(crate) mod cause;
@@ -6,18 +9,15 @@ pub mod delivery;
 pub(crate) mod diagnosis;
 pub(crate) mod directory;
 pub(crate) mod error_kinds;
-#[doc(hidden)]
-pub mod event;
+pub(crate) mod event;
 pub(crate) mod functions;
 pub(crate) mod hold;
 pub(crate) mod http_statuses;
-#[doc(hidden)]
-pub mod limits;
+pub(crate) mod limits;
 pub(crate) mod mutex;
 pub(crate) mod names;
 pub(crate) mod outage;
-#[doc(hidden)]
-pub mod policy;
+pub(crate) mod policy;
 pub(crate) mod query_options;
 pub(crate) mod quotes;
 pub(crate) mod receipt;
@@ -30,5 +30,4 @@ pub(crate) mod seeded_rng;
 pub(crate) mod service;
 pub(crate) mod sqlstate;
 pub(crate) mod tables;
-#[doc(hidden)]
-pub mod time;
+pub(crate) mod time;

@@ -52,6 +52,11 @@ pub(crate) struct OutageDetector {
 }
 
 impl OutageDetector {
+    /// The claim of the latest success; 1970 if there was none.
+    pub(crate) const fn accepted_at(&self) -> DateTime<Utc> {
+        self.accepted_at
+    }
+
     /// Notes a success. If it ends an outage, returns the time since which retries are brought forward.
     pub(crate) fn on_success(&mut self, attempt: EndedAttempt) -> Option<DateTime<Utc>> {
         let before = self.accepted_at;

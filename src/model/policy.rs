@@ -49,7 +49,6 @@ pub struct ChannelPolicy {
     has_adaptive_limits: bool,
     is_mail: bool,
     has_one_provider: bool,
-    owner_details_sql: Option<&'static str>,
 }
 
 impl ChannelPolicy {
@@ -74,7 +73,6 @@ impl ChannelPolicy {
             has_adaptive_limits: false,
             is_mail: false,
             has_one_provider: false,
-            owner_details_sql: None,
         }
     }
 
@@ -160,16 +158,6 @@ impl ChannelPolicy {
     /// Says that all deliveries go to the same provider, so its outage ends for all of them at once.
     pub(crate) fn with_one_provider(self) -> Self {
         Self { has_one_provider: true, ..self }
-    }
-
-    /// Lets the claim of a lone delivery also read what its attempt needs. `sql` is an expression of `d.owner`, of the
-    /// type `text`.
-    pub(crate) fn with_owner_details_sql(self, sql: &'static str) -> Self {
-        Self { owner_details_sql: Some(sql), ..self }
-    }
-
-    pub(crate) fn owner_details_sql(&self) -> Option<&'static str> {
-        self.owner_details_sql
     }
 
     pub(crate) fn has_one_provider(&self) -> bool {
@@ -288,14 +276,15 @@ impl ChannelPolicy {
         Self { name: name.clone(), ..self }
     }
 
-    /// The policy as [`Engine::start_timed`](postrider_actors::Engine::start_timed) takes it.
-    pub fn for_engine(&self) -> (postrider_actors::ChannelPolicy, ChannelTiming) {
-        (postrider_actors::ChannelPolicy { name: self.name.clone(), max_age: self.max_age }, self.timing)
+    /// The part of the policy that [`Engine::start`](postrider_actors::Engine::start) takes.
+    pub fn for_engine(&self) -> postrider_actors::ChannelPolicy {
+        let mut policy = postrider_actors::ChannelPolicy::new(self.name.clone(), self.max_age);
+        policy.timing = self.timing;
+        policy
     }
 }
 
 /// Gives a mail channel so few slots that a test can fill them, and lets it exceed them as it does its default.
-#[doc(hidden)]
 pub fn with_exceedable_slots(policy: ChannelPolicy, slots_per_sender: NonZeroUsize) -> ChannelPolicy {
     policy.with_default_slots_per_sender(slots_per_sender).exceeding_slots(true)
 }

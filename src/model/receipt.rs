@@ -1,15 +1,9 @@
-//! A relay can accept a mail and then drop it. The receipt says where to look for such a mail, and under which id.
+//! The id under which a provider knows a mail that it has accepted.
 
 use uuid::Uuid;
 
 /// The length of a UUID with its hyphens.
 const UUID_LENGTH: usize = 36;
-
-pub(crate) struct Receipt {
-    /// The relay's URL without its login.
-    pub(crate) relay: String,
-    pub(crate) provider_message_id: Option<ProviderMessageId>,
-}
 
 /// A provider's id for a mail. It has a fixed form, because a peer's free text can quote an address or a secret.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,8 +27,10 @@ impl ProviderMessageId {
         }
         (uuid.len() == UUID_LENGTH && Uuid::try_parse(uuid).is_ok()).then(|| Self(text.to_owned()))
     }
+}
 
-    pub(crate) fn as_str(&self) -> &str {
-        &self.0
+impl From<ProviderMessageId> for String {
+    fn from(ProviderMessageId(id): ProviderMessageId) -> Self {
+        id
     }
 }

@@ -48,7 +48,6 @@ impl ReceiverSignal {
             Outcome::Retry { reason, .. } | Outcome::Failed { reason } if is_local_error(reason) => Self::NotContacted,
             Outcome::Failed { .. } => Self::Refused,
             Outcome::Retry { reason: Reason::Code(code), .. } => match code.get() {
-                0 => Self::Unclear, // a kind that a channel declares
                 429 | 503 => Self::Unavailable,
                 502 | 504 => Self::Strained,
                 _ => Self::Declined,

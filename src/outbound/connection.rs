@@ -9,12 +9,12 @@ use http_body_util::Full;
 use hyper::body::{Bytes, Incoming};
 use hyper::{Request, Response, StatusCode};
 use postrider_actors::Reason;
+use postrider_actors::internal::with_own_report;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
 use super::exchange::{ExchangeError, Http1Connection, StreamingResponse, classify_http_error};
 use super::reply::next_frame;
-use super::track_last_request;
 
 /// The longest wait for the body of an error whose status says enough.
 const ERROR_BODY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -57,7 +57,7 @@ impl HttpConnection {
         let connection = self.inner.take().ok_or(RequestError::Unsent)?;
 
         // The caller may try another server afterwards, so this request must not count as the attempt's last.
-        let (exchanged, _) = track_last_request(connection.exchange(request)).await;
+        let (exchanged, _) = with_own_report(connection.exchange(request)).await;
         let StreamingResponse { response, mut connection } = exchanged.map_err(|error| match error {
             ExchangeError::Unsent(_) => RequestError::Unsent,
             ExchangeError::Failed(reason) => RequestError::NoResponse(reason),

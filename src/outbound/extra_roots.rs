@@ -9,7 +9,8 @@ use rustls::pki_types::pem;
 use super::inline_roots;
 use super::tls::TlsSetupError;
 use crate::keys::text_file::pem::{MalformedSectionError, parse_sections};
-use crate::keys::text_file::{TextFileError, TextProblem, decode_lossy, read_bytes, shown};
+use crate::keys::text_file::reading::read_bytes;
+use crate::keys::text_file::{TextFileError, TextProblem, shown};
 
 /// The largest file: many times the roots of a system.
 const MAX_FILE_BYTES: u64 = 16 * 1024 * 1024;
@@ -44,8 +45,10 @@ pub(super) fn read_roots(path: &Path) -> Result<Vec<CertificateDer<'static>>, Tl
         return Ok(vec![bytes.into()]);
     }
 
+    // Malformed characters are replaced, because a certificate may have a name in Latin-1 above it.
+    let (text, ..) = encoding_rs::UTF_8.decode(&bytes);
     let section_error = |problem| file_error(io::Error::new(io::ErrorKind::InvalidData, problem));
-    let sections = parse_sections(&decode_lossy(&bytes))
+    let sections = parse_sections(&text)
         .map_err(|MalformedSectionError { line }| section_error(PemSectionError::Damaged(line)))?;
 
     let mut roots = Vec::new();

@@ -17,6 +17,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 
 use super::address::{AddressPolicy, PublicAddr};
+use super::busy_servers::wait_for_worker;
 use super::connect::{connect, handshake};
 use super::destination::Destination;
 use super::dns::{DnsResolver, LookupError, NameFiles};
@@ -43,7 +44,7 @@ pub struct HttpsConfig {
     pub total_timeout: Duration,
     /// How long a connection is kept for the next request to the same URL after a complete response. Zero keeps none.
     /// 4 s by default, because common receivers keep theirs longer. The time is shorter for a receiver that announces
-    /// less in `Keep-Alive`, closes its connections sooner, or has failed on a kept one.
+    /// less in `Keep-Alive`, or while a new connection waits for the same server to accept it.
     pub keep_for: Duration,
 }
 
@@ -159,7 +160,7 @@ impl HttpsClient {
         Self { retry_statuses, ..self }
     }
 
-    /// Keeps connections beyond [`HttpsConfig::keep_for`], for up to `max_idle`, if their receiver keeps them too.
+    /// Keeps connections beyond [`HttpsConfig::keep_for`], for up to `max_idle`, if their receiver announces that.
     #[cfg(feature = "embed")]
     pub(crate) fn with_max_idle(self, max_idle: Duration) -> Self {
         Self { idle: self.idle.extended_to(max_idle), ..self }
@@ -224,7 +225,7 @@ impl HttpsClient {
         headers: HeaderMap,
         body: Bytes,
     ) -> Result<Reply, Reason> {
-        super::last_request::set_request_sent(false);
+        super::last_request::begin_request();
         let start = Instant::now();
         let deadline = start + self.total_timeout;
         let request = build_request(method.clone(), destination, headers, body)?;
@@ -287,7 +288,12 @@ impl HttpsClient {
 
             // Boxed, because its state is large, and every attempt would otherwise copy it several times.
             let connection = Box::pin(self.open_connection(destination, &addresses, connect_deadline)).await?;
-            let result = connection.exchange(request).await;
+            let result = if destination.is_plain_http() {
+                // Without a handshake, only the response shows that the server has accepted the connection.
+                Box::pin(wait_for_worker(connection.peer(), connection.exchange(request))).await
+            } else {
+                connection.exchange(request).await
+            };
             answers.has_response = result.is_ok();
             self.build_reply(result, deadline, pool_key)
         })
@@ -304,7 +310,8 @@ impl HttpsClient {
         if destination.is_plain_http() {
             return Http1Connection::new(stream, peer).await;
         }
-        Http1Connection::new(handshake(&self.connector, destination.server_name(), stream).await?, peer).await
+        let stream = wait_for_worker(peer, handshake(&self.connector, destination.server_name(), stream)).await?;
+        Http1Connection::new(stream, peer).await
     }
 
     fn build_reply(

@@ -1,67 +1,50 @@
-//! Remembers the code of the last response in an attempt, or the cause of its TLS error, for the delivery's history.
-//! Also remembers whether the last request went out, and the receipt of a mail.
+//! Writes the facts about a request into the report of the current attempt, for the delivery's history.
 //!
-//! The outcome of a success has no place for a code. The HTTPS and SMTP clients note it here, so every channel that
-//! uses them keeps its codes without any code of its own.
+//! The HTTPS and SMTP clients call these functions, so every channel that uses them keeps its codes without any code of
+//! its own. Outside an attempt and `with_own_report`, the functions do nothing.
 
-use std::cell::RefCell;
 use std::sync::Arc;
 
 use postrider_actors::ReplyCode;
+use postrider_actors::internal::{Receipt, with_current_report};
 
 use crate::model::cause::ErrorCause;
-use crate::model::receipt::Receipt;
+use crate::model::receipt::ProviderMessageId;
 
-/// The facts about an attempt's last request.
-#[derive(Clone, Default)]
-pub(crate) struct LastRequest {
-    pub(crate) code: Option<ReplyCode>,
-    pub(crate) cause: Option<ErrorCause>,
-    /// It had a connection, so a failure may be about its message.
-    pub(crate) was_sent: bool,
-    /// It got no response on a kept connection, which may have been dead before.
-    pub(crate) was_connection_stale: bool,
-    /// Behind a pointer, so that the outcomes of other channels stay small.
-    pub(crate) receipt: Option<Arc<Receipt>>,
-}
-
-tokio::task_local! {
-    static LAST_REQUEST: RefCell<LastRequest>;
-}
-
-/// Notes how a request ended; `None` if it got no response. Does nothing outside [`track_last_request`].
+/// Notes how a request ended; `None` if it got no response.
 pub(crate) fn set_last_code(code: Option<ReplyCode>) {
-    let _ = LAST_REQUEST.try_with(|last| last.borrow_mut().code = code);
+    with_current_report(|report| report.code = code);
 }
 
 /// Notes why the attempt failed; `None` if the cause has no name.
 pub(crate) fn set_last_cause(cause: Option<ErrorCause>) {
-    let _ = LAST_REQUEST.try_with(|last| last.borrow_mut().cause = cause);
+    with_current_report(|report| report.cause = cause.map(ErrorCause::as_str));
 }
 
-/// Notes that a relay has accepted the attempt's mail.
-pub(crate) fn set_receipt(receipt: Receipt) {
-    let _ = LAST_REQUEST.try_with(|last| last.borrow_mut().receipt = Some(Arc::new(receipt)));
+/// Notes that a relay has accepted the attempt's mail. `relay` is its URL without the login.
+pub(crate) fn set_receipt(relay: String, id: Option<ProviderMessageId>) {
+    let receipt = Receipt { relay, provider_message_id: id.map(String::from) };
+    with_current_report(|report| report.receipt = Some(Arc::new(receipt)));
+}
+
+/// Forgets the request before this one, because the sender may end the attempt before this one has a response.
+pub(super) fn begin_request() {
+    set_last_code(None);
+    set_request_sent(false);
 }
 
 pub(super) fn set_request_sent(was_sent: bool) {
-    let _ = LAST_REQUEST.try_with(|last| {
-        let mut last = last.borrow_mut();
-        last.was_sent = was_sent;
-        last.was_connection_stale = false;
+    with_current_report(|report| {
+        report.was_sent = Some(was_sent);
+        report.was_connection_stale = false;
     });
 }
 
 pub(super) fn set_connection_stale() {
-    let _ = LAST_REQUEST.try_with(|last| last.borrow_mut().was_connection_stale = true);
+    with_current_report(|report| report.was_connection_stale = true);
 }
 
 /// The fault that this attempt noted last.
 pub(crate) fn last_cause() -> Option<ErrorCause> {
-    LAST_REQUEST.try_with(|last| last.borrow().cause).ok().flatten()
-}
-
-/// Runs an attempt, and also returns what it has noted.
-pub(crate) async fn track_last_request<T>(attempt: impl Future<Output = T>) -> (T, LastRequest) {
-    LAST_REQUEST.scope(RefCell::default(), async { (attempt.await, LAST_REQUEST.with(RefCell::take)) }).await
+    with_current_report(|report| ErrorCause::of_report(report)).flatten()
 }

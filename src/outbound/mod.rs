@@ -1,6 +1,9 @@
 //! Sends HTTPS requests to destinations that third parties name. Every channel that speaks HTTPS uses it for its
 //! attempts.
 //!
+//! A host needs this module only if a channel of its own sends by HTTPS. It gets the client from
+//! [`Postrider::https_client`], and the policy for receivers' URLs from [`Postrider::address_policy`].
+//!
 //! One attempt passes through these steps: [`Destination`] (checked spelling) -> `resolver` (one look-up, absolute
 //! name) -> [`AddressPolicy::admit`] (every address or none) -> [`PublicAddr`] (the only thing that is dialled) -> TLS
 //! -> one HTTP/1.1 exchange -> [`Reply`] or a [`Reason`](postrider_actors::Reason) -> [`judge()`].
@@ -14,8 +17,12 @@
 //! - No part of a request's URL, headers or body is logged, unless a refusal repeats it. The text of a refusal is
 //!   logged at DEBUG, under the target `postrider::refusals`. A peer's text is never logged above DEBUG, not even by
 //!   dependencies.
+//!
+#![doc = embed_link!("Postrider::https_client")]
+#![doc = embed_link!("Postrider::address_policy")]
 
 mod address;
+mod busy_servers;
 pub(crate) mod connect;
 pub(crate) mod connection;
 mod destination;
@@ -56,9 +63,7 @@ pub use dns::NameFiles;
 pub use exchange::{MAX_HEAD_BYTES, MAX_HEADERS};
 pub use https::{HttpsClient, HttpsConfig, HttpsSetupError};
 pub use judge::{classify, judge};
-pub(crate) use last_request::{
-    LastRequest, last_cause, set_last_cause, set_last_code, set_receipt, track_last_request,
-};
+pub(crate) use last_request::{last_cause, set_last_cause, set_last_code, set_receipt};
 pub use private_networks::NotPrivate;
 pub use reply::{MAX_BODY_BYTES, Reply, ReplyBody};
 pub use resolver::MAX_ADDRESSES_TRIED;

@@ -6,7 +6,7 @@
 
 use std::cell::RefCell;
 
-use postrider_actors::DeliveryId;
+use postrider_actors::internal::{attempted_delivery, current_attempt};
 use tracing::Level;
 
 const TARGET: &str = "postrider::refusals";
@@ -15,14 +15,7 @@ const TARGET: &str = "postrider::refusals";
 pub(crate) const MAX_BYTES: usize = 2000;
 
 tokio::task_local! {
-    // The attempt's span has the id too, but under another target, which may be off.
-    static DELIVERY: DeliveryId;
     static CAPTURED: RefCell<Vec<String>>;
-}
-
-/// Runs an attempt, so that its refusals are logged with the id of `delivery`.
-pub(crate) fn with_delivery_id<F: Future>(delivery: DeliveryId, attempt: F) -> impl Future<Output = F::Output> {
-    DELIVERY.scope(delivery, attempt)
 }
 
 /// Runs an attempt, and also returns one escaped line for each refusal by a mail relay.
@@ -42,7 +35,8 @@ pub(super) fn is_enabled() -> bool {
 
 /// `step` is an SMTP step or an HTTP method.
 pub(crate) fn write(step: &str, text: &[u8]) {
-    let delivery = DELIVERY.try_with(|id| tracing::field::display(*id)).ok();
+    // The attempt's span has the id too, but under another target, which may be off.
+    let delivery = current_attempt().map(|running| tracing::field::display(attempted_delivery(&running)));
     let start = text.get(..MAX_BYTES).unwrap_or(text);
     let text = String::from_utf8_lossy(start.trim_ascii());
     // `Debug` escapes line ends and control characters, so the text can neither forge a line nor steer a terminal.

@@ -8,16 +8,19 @@ use std::time::Duration;
 
 use chrono::Utc;
 use http_body_util::BodyExt;
-use hyper::HeaderMap;
 use hyper::body::{Body, Bytes, Incoming};
-use hyper::header::{DATE, HeaderValue, LOCATION, RETRY_AFTER, WWW_AUTHENTICATE};
-use postrider_actors::{Reason, ReplyCode};
+use hyper::header::{
+    CONNECTION, CONTENT_LENGTH, DATE, HeaderValue, LOCATION, RETRY_AFTER, TRANSFER_ENCODING, WWW_AUTHENTICATE,
+};
+use hyper::{HeaderMap, Version};
+use postrider_actors::internal::{current_attempt, leave_behind};
+use postrider_actors::{Reason, ReplyCode, RunningAttempt};
 use tokio::time::{Instant, timeout_at};
 
+use super::busy_servers::wait_for_close_request;
 use super::exchange::{Http1Connection, StreamingResponse, classify_http_error};
 use super::idle_connections::{IdleConnections, announced_limit};
 use super::retry_after::{parse_http_date, retry_after};
-use super::unread_bodies::read_later;
 
 /// The most bytes of a body that are read.
 pub const MAX_BODY_BYTES: usize = 64 * 1024;
@@ -29,8 +32,8 @@ const PREVIEW_TIMEOUT: Duration = Duration::from_millis(500);
 /// kept for the next attempt to the destination.
 ///
 /// If a channel's attempt drops the reply earlier, Postrider reads the rest, so that the receiver's handler can finish.
-/// It reads up to [`MAX_BODY_BYTES`], until the request's deadline. Anywhere else, such as in a task that you spawn,
-/// dropping the reply closes the connection: call [`body`](Self::body) there.
+/// It reads up to [`MAX_BODY_BYTES`], until the request's deadline. If the attempt has ended, or the request was not a
+/// part of one, dropping the reply closes the connection: call [`body`](Self::body) then.
 pub struct Reply {
     /// The status code (RFC 9110 15): final, or 101.
     pub status: ReplyCode,
@@ -42,6 +45,8 @@ pub struct Reply {
     /// The results that [`Self::preview`] has read, and the caller has not.
     read_ahead: VecDeque<Result<Option<Bytes>, Reason>>,
     deadline: Instant,
+    /// The attempt that made the request. Without one, no shutdown would wait for the rest of the body.
+    attempt: Option<RunningAttempt>,
 }
 
 /// The part of a body that has not been read, and its connection.
@@ -52,6 +57,8 @@ struct BodyStream {
     /// The kept connections to return this one to, and its destination there.
     pool: Option<(IdleConnections, String)>,
     announced_limit: Option<Duration>,
+    /// See [`is_endless`].
+    is_endless: bool,
 }
 
 /// The part of a body that was read.
@@ -83,9 +90,11 @@ impl Reply {
 
         let lines = head.headers.get_all(RETRY_AFTER).into_iter().map(HeaderValue::as_bytes);
         // A date in Retry-After is by the receiver's clock, which may differ from this machine's.
-        let sent = head.headers.get(DATE).and_then(|date| parse_http_date(date.to_str().ok()?, Utc::now()));
-        let retry_after = retry_after(lines, sent.unwrap_or_else(Utc::now));
+        let sent = || head.headers.get(DATE).and_then(|date| parse_http_date(date.to_str().ok()?));
+        let retry_after =
+            head.headers.get(RETRY_AFTER).and_then(|_| retry_after(lines, sent().unwrap_or_else(Utc::now)));
         let announced_limit = announced_limit(&head.headers);
+        let is_endless = is_endless(head.version, &head.headers);
 
         Ok(Self {
             status,
@@ -97,9 +106,11 @@ impl Reply {
                 connection: streaming.connection,
                 pool,
                 announced_limit,
+                is_endless,
             }),
             read_ahead: VecDeque::new(),
             deadline,
+            attempt: current_attempt(),
         })
     }
 
@@ -193,8 +204,21 @@ impl BodyStream {
 
     /// Reads the rest of the body and discards it. Keeps the connection if the body ends within its limits.
     async fn discard_rest(mut self, deadline: Instant) {
+        let endless_at = self.connection.as_ref().filter(|_| self.is_endless).map(Http1Connection::peer);
+        let mut close_request = std::pin::pin!(async move {
+            match endless_at {
+                Some(peer) => wait_for_close_request(peer).await,
+                None => std::future::pending().await,
+            }
+        });
+
         while self.received_bytes <= MAX_BODY_BYTES {
-            match self.receive_chunk(deadline).await {
+            let chunk = tokio::select! {
+                biased;
+                chunk = self.receive_chunk(deadline) => chunk,
+                () = &mut close_request => return,
+            };
+            match chunk {
                 Ok(Some(_)) => {}
                 Ok(None) => return self.keep_connection(),
                 Err(_) => return,
@@ -229,6 +253,17 @@ impl BodyStream {
     }
 }
 
+/// Whether a response names no end: no length, no chunks, and no close of its connection. The server has then usually
+/// finished, and waits for the next request. A server that streams until it closes says so, and is never cut off.
+fn is_endless(version: Version, headers: &HeaderMap) -> bool {
+    if version != Version::HTTP_11 || headers.contains_key(CONTENT_LENGTH) || headers.contains_key(TRANSFER_ENCODING) {
+        return false;
+    }
+
+    let lines = headers.get_all(CONNECTION).into_iter().filter_map(|line| line.to_str().ok());
+    !lines.flat_map(|line| line.split(',')).any(|option| option.trim().eq_ignore_ascii_case("close"))
+}
+
 type Frame = hyper::Result<hyper::body::Frame<Bytes>>;
 
 /// Waits for a frame while moving the connection's bytes.
@@ -250,7 +285,11 @@ impl Drop for Reply {
         match stream.discard_arrived() {
             Poll::Ready(true) => stream.keep_connection(),
             Poll::Ready(false) => {}
-            Poll::Pending => read_later(Box::pin(stream.discard_rest(self.deadline))),
+            Poll::Pending => {
+                if let Some(attempt) = &self.attempt {
+                    leave_behind(attempt, Box::pin(stream.discard_rest(self.deadline)));
+                }
+            }
         }
     }
 }
@@ -261,5 +300,26 @@ impl fmt::Debug for Reply {
             .field("status", &self.status)
             .field("retry_after", &self.retry_after)
             .finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_response_is_endless_only_if_it_names_no_end() {
+        assert!(is_endless(Version::HTTP_11, &HeaderMap::new()));
+        assert!(!is_endless(Version::HTTP_10, &HeaderMap::new()));
+
+        for (name, value, expected) in [
+            (CONNECTION, "keep-alive", true),
+            (CONNECTION, "Upgrade, Close", false),
+            (CONTENT_LENGTH, "9", false),
+            (TRANSFER_ENCODING, "chunked", false),
+        ] {
+            let headers = HeaderMap::from_iter([(name, HeaderValue::from_static(value))]);
+            assert_eq!(is_endless(Version::HTTP_11, &headers), expected, "{value}");
+        }
     }
 }

@@ -100,7 +100,7 @@ mod tests {
 
     use super::super::connect::handshake;
     use super::super::exchange::{ExchangeError, Http1Connection};
-    use super::super::{tls, track_last_request};
+    use super::super::tls;
     use super::*;
     use crate::model::diagnosis::{AttemptError, DeliverySituation, describe_for_customer};
     use crate::model::names;
@@ -142,7 +142,7 @@ mod tests {
                 let (stream, _) = listener.accept().await.unwrap();
                 TlsAcceptor::from(Arc::new(config)).accept(stream).into_fallible().await.unwrap_err()
             };
-            let client = track_last_request(async {
+            let client = postrider_actors::internal::with_own_report(async {
                 let stream = TcpStream::connect(address).await.unwrap();
                 let stream = handshake(&connector, &"hooks.example".try_into().unwrap(), stream).await?;
                 let connection = Http1Connection::new(stream, address).await?;
@@ -152,10 +152,10 @@ mod tests {
                 }
             });
             let exchange = tokio::time::timeout(Duration::from_secs(60), async { tokio::join!(server, client) });
-            let (_socket, (result, last_request)) = exchange.await.unwrap();
+            let (_socket, (result, report)) = exchange.await.unwrap();
 
             assert_eq!(result, Err(Reason::Tls), "{version:?}");
-            assert_eq!(last_request.cause, Some(ErrorCause::ClientCertificateRequired), "{version:?}");
+            assert_eq!(ErrorCause::of_report(&report), Some(ErrorCause::ClientCertificateRequired), "{version:?}");
         }
     }
 

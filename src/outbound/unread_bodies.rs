@@ -5,11 +5,11 @@
 //! socket and keeps a handler busy. An attempt that gets no place reads the body in its own slot. That slows the
 //! sending down and counts as the receiver's latency, but it cuts no handler off.
 
-use std::cell::Cell;
 use std::collections::HashMap;
 use std::sync::{Arc, LazyLock, Mutex};
 
-use postrider_actors::Delivery;
+use postrider_actors::Lease;
+use postrider_actors::internal::{Leftovers, set_leftovers};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_util::task::TaskTracker;
@@ -29,10 +29,6 @@ static PLACES: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(max_kept_co
 /// Reads the rest of a body, within its limits. Dropping it closes the connection.
 pub(crate) type UnreadBody = BoxFuture<'static, ()>;
 
-tokio::task_local! {
-    static ATTEMPT: AttemptScope;
-}
-
 /// The bodies of one channel that are read after their attempts.
 pub(crate) struct UnreadBodies {
     tasks: TaskTracker,
@@ -40,11 +36,12 @@ pub(crate) struct UnreadBodies {
     places_by_owner: Mutex<HashMap<String, u32>>,
 }
 
-struct AttemptScope {
+/// The bodies of one attempt.
+struct AttemptBodies {
     bodies: Arc<UnreadBodies>,
     owner: String,
     /// A slot has room for one connection, so a later body of the same attempt replaces this one.
-    without_place: Cell<Option<UnreadBody>>,
+    without_place: Mutex<Option<UnreadBody>>,
 }
 
 struct Place {
@@ -59,38 +56,39 @@ impl UnreadBodies {
         Arc::new(Self { tasks, places_by_owner: Mutex::default() })
     }
 
-    /// Runs an attempt of `delivery`, and also returns the body that got no place. The caller reads that before it
+    /// Runs the attempt of `lease`, and also returns the body that got no place. The caller reads that before it
     /// frees the slot.
     pub(crate) async fn collect<T>(
         self: &Arc<Self>,
-        delivery: &Delivery,
+        lease: &Lease,
         attempt: impl Future<Output = T>,
     ) -> (T, Option<UnreadBody>) {
-        let scope =
-            AttemptScope { bodies: Arc::clone(self), owner: delivery.owner.clone(), without_place: Cell::new(None) };
+        let owner = lease.delivery.owner.clone();
+        let bodies = Arc::new(AttemptBodies { bodies: Arc::clone(self), owner, without_place: Mutex::default() });
+        set_leftovers(lease.running(), Arc::<AttemptBodies>::downgrade(&bodies));
 
-        ATTEMPT.scope(scope, async { (attempt.await, ATTEMPT.with(|scope| scope.without_place.take())) }).await
+        let result = attempt.await;
+        (result, bodies.without_place.locked().take())
     }
 }
 
-/// Has `body` read to its end. Outside an attempt it is dropped, because no shutdown would wait for it.
-pub(super) fn read_later(body: UnreadBody) {
-    let Ok(runtime) = Handle::try_current() else { return };
-
-    let _ = ATTEMPT.try_with(|scope| {
-        let Some(place) = scope.try_take_place() else {
-            scope.without_place.set(Some(body));
+impl Leftovers for AttemptBodies {
+    fn finish_later(&self, body: UnreadBody) {
+        let Ok(runtime) = Handle::try_current() else { return };
+        let Some(place) = self.try_take_place() else {
+            *self.without_place.locked() = Some(body);
             return;
         };
+
         let read = async move {
             body.await;
             drop(place);
         };
-        scope.bodies.tasks.spawn_on(read, &runtime);
-    });
+        self.bodies.tasks.spawn_on(read, &runtime);
+    }
 }
 
-impl AttemptScope {
+impl AttemptBodies {
     fn try_take_place(&self) -> Option<Place> {
         let mut places = self.bodies.places_by_owner.locked();
         let taken = places.get(&self.owner).copied().unwrap_or_default();

@@ -1,5 +1,8 @@
 //! Reads database URLs as libpq does, finds the primary among their hosts, and follows it through failovers.
 //!
+//! A host needs this module only if its own pool should follow a failover too. [`Postrider::builder`] follows the hosts
+//! of its database URL by itself.
+//!
 //! ```no_run
 //! # use std::time::Duration;
 //! # use postrider::primary::Primary;
@@ -12,6 +15,8 @@
 //! # Ok(())
 //! # }
 //! ```
+//!
+#![doc = embed_link!("Postrider::builder")]
 
 mod database_url;
 mod follow;

@@ -10,7 +10,6 @@ use tokio::sync::Semaphore;
 use crate::model::mutex::IgnorePoison;
 use crate::queue::claim::due::ClaimSqlCache;
 use crate::queue::claim::give_back::{PendingReturns, TokenMark};
-use crate::queue::claim::owner_details::OwnerDetails;
 use crate::queue::connection::purpose::ConnectionUse;
 use crate::queue::scheduler::{Scheduler, SchedulerPolicy};
 
@@ -21,7 +20,6 @@ pub(super) struct ChannelState {
     /// With the time that a test has skipped.
     scheduler: Mutex<(Scheduler, Duration)>,
     pub(super) claim_sql: ClaimSqlCache,
-    pub(super) owner_details: OwnerDetails,
     pub(super) leases_to_return: PendingReturns<(DeliveryId, ClaimToken)>,
     pub(super) marks_to_return: PendingReturns<TokenMark>,
     /// One permit for claims, and one for writing outcomes.
@@ -35,7 +33,6 @@ impl ChannelState {
             policy,
             scheduler,
             claim_sql: ClaimSqlCache::default(),
-            owner_details: OwnerDetails::default(),
             leases_to_return: PendingReturns::new(),
             marks_to_return: PendingReturns::new(),
             connection_permits: [(); 2].map(|()| Arc::new(Semaphore::new(1))),

@@ -53,9 +53,8 @@ pub async fn policies(
     .fetch_all(connection)
     .await?;
     let age = |millis: i64| Duration::from_millis(millis.try_into().unwrap_or(0));
-    let declared = rows
-        .into_iter()
-        .filter_map(|(name, millis)| Some(ChannelPolicy { name: name.parse().ok()?, max_age: age(millis) }));
+    let declared =
+        rows.into_iter().filter_map(|(name, millis)| Some(ChannelPolicy::new(name.parse().ok()?, age(millis))));
     let mut policies: Vec<ChannelPolicy> = declared.collect();
     for policy in known {
         if !policies.iter().any(|declared| declared.name == policy.name) {

@@ -1,6 +1,8 @@
 //! Lets an owner fetch its deliveries, instead of having Postrider send them. The owner reads the deliveries in order
 //! and reports which ones it has accepted.
 //!
+//! A host needs this module only for a channel of its own whose receivers poll.
+//!
 //! This works only for deliveries without an ordering key. If a channel of your own uses it, create an index like
 //! `deliveries_to_fetch` of identity migration 4.
 
@@ -9,7 +11,6 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use crate::queue::is_held;
-use crate::queue::ordering::cancel::{SuccessorAges, cancel_and_unblock, select_ids};
 use crate::queue::restore::read_restore;
 
 /// A pending delivery that its owner can fetch.
@@ -124,26 +125,4 @@ pub(crate) async fn settle_and_list_failed(
     let failed: Vec<_> = settled_results.filter_map(|(id, reason)| Some((*id, (*reason)?))).collect();
     crate::telemetry::metrics::count_fetched(channel, settled_indexes.len() - failed.len(), failed.len());
     Ok(failed)
-}
-
-/// Cancels all pending deliveries of an owner that no longer fetches, in the caller's transaction; returns how many.
-/// Rows are locked in the order of their ids.
-///
-/// # Errors
-/// The database failed.
-#[doc(hidden)]
-pub async fn cancel_waiting(
-    connection: &mut PgConnection,
-    channel: &ChannelName,
-    owner: &str,
-    reason: Reason,
-) -> Result<u64, sqlx::Error> {
-    let waiting = select_ids(
-        "select d.id from postrider.deliveries d
-          where d.channel = $1 and d.owner = $2 and d.status = 'pending' and d.ordering_key is null
-          order by d.id
-            for update",
-    );
-    let waiting = waiting.bind(channel.as_str()).bind(owner);
-    Ok(cancel_and_unblock(connection, waiting, Some(reason), SuccessorAges::Continue).await?.len() as u64)
 }

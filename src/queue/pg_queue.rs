@@ -9,7 +9,6 @@ use postrider_actors::internal::SupervisedTask;
 use postrider_actors::{
     AuditPolicy, ChannelName, ChannelPolicy, ClaimToken, CleanedUp, DatabaseFault, DeliveryId, Ended, ErrorKind,
     FindingCount, Lease, PendingCount, Queue, QueueError, RecordOptions, Recorded, RestartIntensity, Retention, Search,
-    Successor,
 };
 use sqlx::{PgConnection, PgPool};
 use uuid::Uuid;
@@ -45,6 +44,10 @@ const AUDIT_STATEMENT_TIMEOUT: Duration = Duration::from_secs(2);
 const LOCKED_OUTCOMES_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The queue that the actors use, over a connection pool of Postrider's own.
+///
+/// Most hosts never build one, because [`Postrider::builder`] does.
+///
+#[doc = embed_link!("Postrider::builder")]
 #[derive(Debug, Clone)]
 pub struct PgQueue {
     pub(super) pool: Arc<Pool>,
@@ -125,7 +128,6 @@ impl PgQueue {
                 is_adaptive: policy.has_adaptive_limits(),
                 is_mail: policy.is_mail(),
                 has_one_provider: policy.has_one_provider(),
-                owner_details_sql: policy.owner_details_sql(),
                 can_exceed_slots: policy.can_exceed_slots(),
             };
             (policy.name().clone(), scheduling)
@@ -251,10 +253,6 @@ impl PgQueue {
 impl Queue for PgQueue {
     type Effect = Effect;
 
-    fn needs_transaction(effect: &Effect) -> bool {
-        effect.has_closure()
-    }
-
     async fn claim(
         &self,
         channel: &ChannelName,
@@ -279,27 +277,23 @@ impl Queue for PgQueue {
         Ok(leases)
     }
 
-    async fn record(&self, channel: &ChannelPolicy, ended: &[Ended<Effect>]) -> Result<Recorded, QueueError> {
-        Ok(self.record_with(channel, ended, RecordOptions::default()).await?.0)
-    }
-
-    async fn record_with(
+    async fn record(
         &self,
         channel: &ChannelPolicy,
         ended: &[Ended<Effect>],
         options: RecordOptions,
-    ) -> Result<(Recorded, Vec<Successor>), QueueError> {
+    ) -> Result<Recorded, QueueError> {
         let usage =
             if options.instead_of_claim { ConnectionUse::OutcomesInsteadOfClaim } else { ConnectionUse::Outcomes };
         let context = OutcomeContext { queue: self, channel, usage, handover_lease: options.hand_over };
         let channel = &channel.name;
-        let (recorded, successors) =
+        let recorded =
             self.meters.time_call(DatabaseCall::WriteOutcomes, outcome::store_outcomes(context, ended)).await?;
-        self.observers.notify_outcomes(channel, ended, &recorded.settled, Effect::why_not_sent);
-        if !successors.is_empty() {
-            self.meters.for_channel(channel).observe_claim(successors.len());
+        self.observers.notify_outcomes(channel, ended, &recorded.settled);
+        if !recorded.successors.is_empty() {
+            self.meters.for_channel(channel).observe_claim(recorded.successors.len());
         }
-        Ok((recorded, successors))
+        Ok(recorded)
     }
 
     fn next_look(&self, channel: &ChannelName) -> Option<Duration> {
@@ -311,7 +305,7 @@ impl Queue for PgQueue {
     }
 
     fn lets_wait(&self, channel: &ChannelName, ended: &Ended<Effect>) -> bool {
-        !ended.effect.as_ref().is_some_and(Effect::has_closure)
+        ended.effect.is_none()
             && self.channel_state(channel).with_scheduler(|scheduler, now| scheduler.try_free_slot_early(ended, now))
     }
 

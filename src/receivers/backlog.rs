@@ -39,9 +39,30 @@ pub async fn prepare_removal(
     receiver: &Receiver,
     cancelled: &mut u64,
 ) -> Result<(), sqlx::Error> {
+    shorten_backlog(connection, receiver, Reason::ReceiverRemoved, cancelled).await
+}
+
+/// Like [`prepare_removal`], for another reason.
+///
+/// # Errors
+/// The database failed, or a lock lasted for several seconds.
+#[cfg(feature = "http")]
+pub async fn shorten_backlog(
+    connection: &mut PgConnection,
+    receiver: &Receiver,
+    reason: Reason,
+    cancelled: &mut u64,
+) -> Result<(), sqlx::Error> {
     let mut retries = LockRetries::default();
     loop {
-        match cancel_in_batches(connection, receiver, Reason::ReceiverRemoved, cancelled).await {
+        let cancelled_before = *cancelled;
+        let result = cancel_in_batches(connection, receiver, reason, cancelled).await;
+        // A large backlog can meet several short locks, far apart. Only one lasting lock ends the work.
+        if *cancelled > cancelled_before {
+            retries = LockRetries::default();
+        }
+
+        match result {
             Err(error) if is_lock_or_idle_timeout(&error) && !queue::was_cut_off(&error) && retries.wait().await => {}
             done => return done,
         }

@@ -3,6 +3,7 @@
 use sqlx::postgres::PgDatabaseError;
 
 use crate::model::event::RecordError;
+use crate::queue::record::Refusal;
 
 /// An action on a receiver was refused or failed. Nothing changed.
 #[derive(Debug, thiserror::Error)]
@@ -23,6 +24,9 @@ pub enum ReceiverError {
     /// Deliveries wait that cannot keep the old URL, and the change does not ask to redirect them.
     #[error("{0} unfinished deliveries cannot stay at the old URL")]
     WouldRedirect(usize),
+    /// New groups of a SCIM destination change the access of more people than the settings confirm.
+    #[error("the new groups would {0}")]
+    Unconfirmed(AccessChange),
     /// A value or the receiver's state does not allow the action.
     #[error("{why}")]
     Refused {
@@ -37,6 +41,30 @@ pub enum ReceiverError {
     /// The database failed.
     #[error("database error")]
     Database(#[source] sqlx::Error),
+}
+
+/// The numbers of people who gain and lose access at a SCIM destination.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AccessChange {
+    /// The people who are created or enabled there.
+    pub added: u64,
+    /// The people who are disabled there.
+    pub disabled: u64,
+}
+
+impl AccessChange {
+    /// A change of so many people.
+    pub const fn new(added: u64, disabled: u64) -> Self {
+        Self { added, disabled }
+    }
+}
+
+impl std::fmt::Display for AccessChange {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let noun = if self.added == 1 { "person" } else { "people" };
+        write!(f, "add {} {noun} at the destination and disable {}", self.added, self.disabled)
+    }
 }
 
 impl ReceiverError {
@@ -63,6 +91,10 @@ impl From<sqlx::Error> for ReceiverError {
 
 /// The reason and the next step, if one of Postrider's functions in the database refused an argument.
 pub fn refusal(error: &sqlx::Error) -> Option<(&str, Option<&str>)> {
-    let refused = error.as_database_error()?.try_downcast_ref::<PgDatabaseError>()?;
-    Some((refused.message().strip_prefix("postrider: ")?, refused.hint()))
+    let refused = error.as_database_error()?;
+    let hint = match Refusal::from_sqlx_error(error) {
+        Some(refusal) => refusal.hint(),
+        None => refused.try_downcast_ref::<PgDatabaseError>()?.hint(),
+    };
+    Some((refused.message().strip_prefix("postrider: ")?, hint))
 }

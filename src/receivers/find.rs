@@ -1,6 +1,6 @@
 //! Finds receivers by id or name, and lists them.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use chrono::{DateTime, Utc};
 use serde::ser::Error as _;
@@ -9,7 +9,7 @@ use serde_json::json;
 use sqlx::{AssertSqlSafe, PgConnection};
 use uuid::Uuid;
 
-use super::{Receiver, ReceiverKind, Receivers, is_known_customer};
+use super::{Receiver, ReceiverKind, Receivers, known_customers};
 use crate::model::names::WEBHOOK;
 use crate::queue::pooler::statement;
 use crate::queue::{HoldKind, holds};
@@ -37,26 +37,78 @@ pub async fn named(
     connection: &mut PgConnection,
     name: &str,
 ) -> Result<Vec<Receiver>, sqlx::Error> {
-    // A role that may only use the queue still names owners by their ids.
-    if can_read_receivers(receivers, connection).await? != Some(true) {
-        return Ok(Vec::new());
-    }
-    let mut found = find(receivers, connection, &[name], Some(name)).await?;
-    let is_exact = !found.is_empty();
+    Ok(named_each(receivers, connection, &[name]).await?.remove(name).unwrap_or_default())
+}
 
-    // `acme (billing)` is one endpoint of a customer, whose own name may have brackets too.
-    for (end, _) in name.match_indices(" (") {
-        if found.is_empty() {
-            found = find(receivers, connection, &[], Some(&name[..end])).await?;
-            found.retain(|receiver| receiver.name == name);
+/// Like [`named`], for many names in a fixed number of statements. Leaves out the names that mean no receiver.
+pub(crate) async fn named_each(
+    receivers: &dyn Receivers,
+    connection: &mut PgConnection,
+    names: &[&str],
+) -> Result<HashMap<String, Vec<Receiver>>, sqlx::Error> {
+    // A role that may only use the queue still names owners by their ids.
+    if names.is_empty() || can_read_receivers(receivers, connection).await? != Some(true) {
+        return Ok(HashMap::new());
+    }
+    let names: BTreeSet<&str> = names.iter().copied().collect();
+    let texts: BTreeSet<&str> = names.iter().flat_map(|name| possible_customers(name).chain([*name])).collect();
+    let found = find_each(receivers, connection, &Vec::from_iter(texts)).await?;
+
+    let mut by_text: HashMap<&str, Vec<Receiver>> = HashMap::new();
+    let mut by_text_and_name: HashMap<(&str, &str), Vec<Receiver>> = HashMap::new();
+    for (text, receiver) in &found {
+        by_text.entry(text.as_str()).or_default().push(receiver.clone());
+        by_text_and_name.entry((text.as_str(), receiver.name.as_str())).or_default().push(receiver.clone());
+    }
+
+    let mut meant = HashMap::new();
+    let mut described_endpoints = Vec::new();
+    for name in names {
+        let described = possible_customers(name).find_map(|customer| by_text_and_name.remove(&(customer, name)));
+        if let Some(exact) = by_text.remove(name) {
+            meant.insert(name.to_owned(), exact);
+        } else if let Some(described) = described {
+            if described.iter().any(|receiver| receiver.channel.as_str() == WEBHOOK) {
+                described_endpoints.push(name);
+            }
+            meant.insert(name.to_owned(), described);
         }
     }
 
-    let is_by_description = !is_exact && found.iter().any(|receiver| receiver.channel.as_str() == WEBHOOK);
-    if is_by_description && is_known_customer(connection, name).await? {
-        return Ok(Vec::new());
-    }
-    Ok(if found.iter().any(|receiver| receiver.id == name) { Vec::new() } else { found })
+    let customers = known_customers(connection, &described_endpoints).await?;
+    meant.retain(|name, found| !customers.contains(name) && found.iter().all(|receiver| receiver.id != *name));
+    Ok(meant)
+}
+
+/// `acme (billing)` is one endpoint of a customer, whose own name may have brackets too.
+fn possible_customers(name: &str) -> impl Iterator<Item = &str> {
+    name.match_indices(" (").map(|(end, _)| &name[..end])
+}
+
+/// Pairs each of `texts` with the receivers that have it as their id or name.
+async fn find_each(
+    receivers: &dyn Receivers,
+    connection: &mut PgConnection,
+    texts: &[&str],
+) -> Result<Vec<(String, Receiver)>, sqlx::Error> {
+    let of_one_text = receivers
+        .select()
+        .replace("$1", "array[wanted.name]")
+        .replace("$2", "array[wanted.id]")
+        .replace("$3", "wanted.name");
+    // Planner hint: with `offset 0`, each text is looked up in the indexes.
+    let statement = format!(
+        "select wanted.name, r.id, r.name, r.url, r.channel
+           from rows from (pg_catalog.unnest($1::text[]), pg_catalog.unnest($2::uuid[])) as wanted (name, id)
+          cross join lateral ({of_one_text} offset 0) as r (id, name, url, channel)"
+    );
+
+    let uuids: Vec<Option<Uuid>> = texts.iter().map(|text| text.parse().ok()).collect();
+    let rows: Vec<(String, String, String, Option<String>, String)> =
+        sqlx::query_as(AssertSqlSafe(statement)).bind(texts).bind(uuids).fetch_all(connection).await?;
+    let (texts, rows): (Vec<_>, Vec<_>) =
+        rows.into_iter().map(|(text, id, name, url, channel)| (text, (id, name, url, channel))).unzip();
+    Ok(texts.into_iter().zip(decode_rows(rows)?).collect())
 }
 
 /// The names of those `ids` that are registered, by id.

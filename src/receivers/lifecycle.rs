@@ -48,6 +48,7 @@ pub(crate) async fn begin_adding<K: ReceiverKind>(
     settings: &K::Settings,
     policy: &AddressPolicy,
 ) -> Result<(String, PendingAuditEntry), ReceiverError> {
+    take_turn(kind, transaction).await?;
     let id = kind.insert(transaction, normalize_url(url, policy)?.as_deref(), settings, policy).await?;
     Ok((id, PendingAuditEntry { kind: "receiver_added", before: SettingsSnapshot::default() }))
 }
@@ -119,6 +120,7 @@ pub(crate) async fn begin_changing<K: ReceiverKind>(
     }
     let url = normalize_url(change.url.as_deref(), policy)?;
     let url = url.as_deref();
+    take_turn(kind, transaction).await?;
 
     let (changed, before) = if receiver.channel.as_str() == names::WEBHOOK {
         change_endpoint(kind, transaction, receiver, url, change, by).await?
@@ -199,7 +201,6 @@ async fn redirect_on_request<K: ReceiverKind>(
 ///
 /// # Errors
 /// The database failed.
-#[doc(hidden)]
 pub async fn at_old_url(connection: &mut PgConnection, receiver: &Receiver) -> Result<u64, sqlx::Error> {
     let Some(url) = &receiver.url else { return Ok(0) };
     if receiver.channel.as_str() == names::WEBHOOK {
@@ -252,6 +253,7 @@ pub async fn remove<K: ReceiverKind>(
     by: &Operator,
 ) -> Result<u64, sqlx::Error> {
     let mut transaction = connection.begin().await?;
+    take_turn(kind, &mut transaction).await?;
     let cancelled =
         cancel_unfinished(&mut transaction, &receiver.channel, &receiver.id, Reason::ReceiverRemoved).await?;
     kind.delete(&mut transaction, &receiver.id).await?;
@@ -273,6 +275,15 @@ pub(crate) async fn cancel_unfinished(
 ) -> Result<u64, sqlx::Error> {
     let unfinished = queue::unfinished_ids_of_owner(connection, channel, id).await?;
     queue::cancel_by_ids(connection, channel, &unfinished, InFlightPolicy::Cancel, reason).await
+}
+
+/// A new SCIM destination and new groups lock the whole table. Two actions that had both used it could not go on.
+async fn take_turn<K: ReceiverKind>(kind: &K, transaction: &mut PgConnection) -> Result<(), sqlx::Error> {
+    if !kind.channels().contains(&names::SCIM) {
+        return Ok(());
+    }
+    let lock = "select pg_catalog.pg_advisory_xact_lock(pg_catalog.hashtextextended('postrider.scim_destinations', 0))";
+    sqlx::raw_sql(lock).execute(transaction).await.map(drop)
 }
 
 /// The URL in normal form.

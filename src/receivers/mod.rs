@@ -1,5 +1,7 @@
 //! The life of a receiver, which is the same in every channel: add, change, list, test, hold, release and remove.
 //!
+//! A host needs this module to manage webhook endpoints, OIDC clients, streams or SCIM destinations from its own code.
+//!
 //! A receiver is the owner of its deliveries. A channel names its receivers and makes its test message through
 //! [`Receivers`]. If operators register them, it also implements [`ReceiverKind`], which only reads and writes the
 //! channel's table. The rules for waiting deliveries, holds and the record of actions are here.
@@ -10,13 +12,13 @@
 //! Automatic holds need no table, so the queue makes them: see [`Limits::hold_after`](crate::Limits::hold_after).
 
 #[cfg(any(feature = "embed", feature = "http"))]
-mod backlog;
+pub(crate) mod backlog;
 mod changes;
 pub(crate) mod endpoint_redirect;
 mod error;
 mod find;
 mod known_customer;
-mod lifecycle;
+pub(crate) mod lifecycle;
 mod test_message;
 #[cfg(any(feature = "embed", feature = "http"))]
 pub(crate) mod third_party;
@@ -28,17 +30,16 @@ use sqlx::PgConnection;
 
 #[cfg(any(feature = "embed", feature = "http"))]
 pub(crate) use self::backlog::cancel_excess_backlog;
-#[cfg(feature = "http")]
-#[doc(hidden)]
-pub use self::backlog::prepare_removal;
-pub use self::error::{ReceiverError, refusal};
+pub use self::error::{AccessChange, ReceiverError, refusal};
 #[cfg(any(feature = "embed", feature = "http"))]
 pub(crate) use self::find::with_holds;
 pub use self::find::{Listed, get, list, named, names, search};
-pub(crate) use self::find::{can_read_tables, find, find_by_id_name_or_url};
-pub(crate) use self::known_customer::is_known_customer;
+pub(crate) use self::find::{can_read_tables, find, find_by_id_name_or_url, named_each};
+pub(crate) use self::known_customer::known_customers;
+#[cfg(feature = "http")]
+pub(crate) use self::lifecycle::at_old_url;
 pub(crate) use self::lifecycle::cancel_unfinished;
-pub use self::lifecycle::{Change, Changed, add, at_old_url, change, hold, release, remove};
+pub use self::lifecycle::{Change, Changed, add, change, hold, release, remove};
 #[cfg(any(feature = "embed", feature = "http"))]
 pub(crate) use self::lifecycle::{begin_adding, begin_changing};
 #[cfg(feature = "http")]

@@ -11,7 +11,9 @@ use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 use tokio::time::{Instant, sleep};
 
 use crate::model::mutex::IgnorePoison;
-use crate::model::sqlstate::is_lock_timeout;
+#[cfg(feature = "http")]
+use crate::model::sqlstate::{has_code, is_lock_timeout};
+#[cfg(feature = "http")]
 use crate::queue::was_cut_off;
 
 /// Begins a third party's transaction. A removal can wait for up to six locks while it holds an ordering key. Together
@@ -20,7 +22,7 @@ use crate::queue::was_cut_off;
 /// The commit waits for standbys if the database says so, because a failover must not lose a confirmed change.
 ///
 /// The pool may be the host's, so the transaction brings its own limits, with
-/// [`LONGEST_SILENCE`](crate::queue::LONGEST_SILENCE).
+/// `LONGEST_SILENCE`.
 pub(crate) const BEGIN_SQL: &str = "begin; set local lock_timeout = '150ms'; set local synchronous_commit to default;
      set local statement_timeout = '5s'; set local idle_in_transaction_session_timeout = '700ms'";
 
@@ -28,8 +30,10 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether the transaction was rolled back for the host's sake: it waited too long for a lock, or stalled with its own.
+#[cfg(feature = "http")]
 pub(crate) fn is_lock_or_idle_timeout(error: &sqlx::Error) -> bool {
-    was_cut_off(error) || is_lock_timeout(error)
+    // `object_in_use`: it needs a table that another request holds, which waits for this one.
+    was_cut_off(error) || is_lock_timeout(error) || has_code(error, &["55006"])
 }
 
 /// The retries of one request that gave way.

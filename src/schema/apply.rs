@@ -14,7 +14,6 @@ use super::plan::{IndexBuildMode, MigrationPlan, NewIndex};
 use super::script::dollar_quote;
 use super::settings::LOCK_TIMEOUT;
 use super::{SchemaPart, ownership};
-use crate::keys::hex;
 
 /// How long a migration tries to lock its tables.
 pub(super) const TABLE_LOCK_TIMEOUT: Duration = Duration::from_secs(5 * 60);
@@ -31,25 +30,32 @@ pub(super) async fn apply_migration(
 ) -> Result<(), sqlx::Error> {
     let plan = MigrationPlan::parse(migration.sql.as_str());
     let mode = choose_index_build_mode(connection, &plan).await?;
+    let changes = name_dependents_sql(&format!("execute {};", dollar_quote(&plan.changes_sql(mode))));
+
     // All of it is one message, so the server commits without us. A process that stalls cannot keep the tables locked.
     let transaction = format!(
-        "{}{}do $owner$ {} $owner$;
+        "{}do $changes$ {changes} $changes$;
+         do $owner$ {} $owner$;
          insert into {} (version, description, success, checksum, execution_time)
          values ({}, {}, {}, decode('{}', 'hex'), extract(epoch from clock_timestamp() - now()) * 1e9)",
         plan.lock_sql(mode),
-        plan.changes_sql(mode),
         ownership::transfer_sql(),
         part.migrations_table,
         part.stored_version(migration),
         dollar_quote(&migration.description),
         mode == IndexBuildMode::InTransaction,
-        hex(&migration.checksum),
+        hex::encode(&migration.checksum),
     );
     commit_with_retries(connection, &transaction).await?;
     match mode {
         IndexBuildMode::InTransaction => Ok(()),
         IndexBuildMode::Concurrently => finish_index_builds(connection, part, migration).await,
     }
+}
+
+/// The block of PL/pgSQL that runs `changes`. If a host's own objects prevent a drop, its error names them.
+pub(super) fn name_dependents_sql(changes: &str) -> String {
+    format!(include_str!("dependents.sql"), changes = changes)
 }
 
 async fn choose_index_build_mode(

@@ -11,17 +11,7 @@ use super::apply::execute_sql;
 use super::installed::{installed_functions, installed_functions_sql};
 use super::script::dollar_quote;
 use super::{IDENTITY_SCHEMA, QUEUE_SCHEMA, SchemaPart, ownership};
-use crate::model::functions::{REQUIRED_PRIVILEGES, REVISION, SqlFunction};
-
-/// The earlier forms of the functions whose arguments or language changed in 0.3.0.
-pub(super) const LEGACY_FUNCTIONS: [SqlFunction; 3] = [
-    ("new_id_in_plpgsql", include_str!("../../migrations/functions/renamed/new_id_in_plpgsql.sql")),
-    ("send_mail_with_17_arguments", include_str!("../../migrations/functions/renamed/send_mail_with_17_arguments.sql")),
-    (
-        "send_webhook_with_5_arguments",
-        include_str!("../../migrations/functions/renamed/send_webhook_with_5_arguments.sql"),
-    ),
-];
+use crate::model::functions::{REQUIRED_PRIVILEGES, REVISION};
 
 /// The revision of a part's functions in the database. The queue's migrations must be applied.
 pub(super) async fn installed_revision(connection: &mut PgConnection, part: &SchemaPart) -> Result<i32, sqlx::Error> {
@@ -49,17 +39,10 @@ pub(super) fn install_sql() -> String {
     let restricted = REQUIRED_PRIVILEGES
         .iter()
         .map(|(name, privilege, tables)| format!("('{name}', '{privilege}', array['{}'])", tables.join("', '")));
-    // They have only their caller's privileges, so the grant on today's function decides.
-    let renamed = LEGACY_FUNCTIONS.map(|(name, text)| {
-        format!("execute {};\ngrant execute on function postrider.{name} to public;\n", dollar_quote(text))
-    });
     format!(
         include_str!("functions.sql"),
-        revision = REVISION,
         transfer = ownership::transfer_sql(),
-        renamed = renamed.concat(),
         installed = installed_functions_sql(),
-        hand_over = format_args!(include_str!("more_arguments.sql"), installed = installed_functions_sql()),
         replacements = [&QUEUE_SCHEMA, &IDENTITY_SCHEMA].map(replace_functions_sql).concat(),
         restricted = restricted.collect::<Vec<_>>().join(", "),
     )

@@ -1,23 +1,11 @@
 declare
     existing  oid[] := array(select f.oid from ({installed}) f);
-    -- The functions that had no revision yet. Earlier releases did not ask for a grant on them.
+    -- The functions that migrations have created, before they get their first revision. No role was granted them yet.
     unrevised text[];
-    is_older  boolean := (select queue_functions < {revision} from postrider.compatibility);
     one       record;
     holder    record;
 begin
-    -- A running statement would read the new text of new_id as PL/pgSQL, and fail. So that function stays, under another name.
-    if is_older and to_regproc('postrider.new_id_in_plpgsql') is null and exists (
-        select from pg_proc p join pg_language l on l.oid = p.prolang
-         where p.oid = to_regproc('postrider.new_id') and l.lanname = 'plpgsql')
-    then
-        alter function postrider.new_id rename to new_id_in_plpgsql;
-    end if;
 {replacements}
-{hand_over}
-    if is_older then
-{renamed}
-    end if;
 {transfer}
     for one in
         select f.oid, f.name, f.signature, f.is_definer, f.is_for_hosts, f.is_open, f.oid <> all (existing) as is_new,

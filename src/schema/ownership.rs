@@ -2,7 +2,7 @@
 //!
 //! The functions run with their owner's privileges, so a table of another role would fail a host's call. Each
 //! transaction therefore transfers what it has created. `set role` would not do: the owner may lack `create`, and
-//! releases up to 0.3.0 have left objects with the administrator who migrated.
+//! a database of 0.3.0 or older can have objects that belong to the administrator who migrated it.
 //!
 //! A host's own objects in Postrider's schemas keep their owners, except for a function that has the name of one of
 //! Postrider's.
@@ -12,7 +12,8 @@ use std::sync::LazyLock;
 use sqlx::{AssertSqlSafe, PgConnection};
 
 use super::statements::split_statements;
-use super::{IDENTITY_SCHEMA, QUEUE_SCHEMA, functions, table_locks};
+use super::{IDENTITY_SCHEMA, QUEUE_SCHEMA, table_locks};
+use crate::model::functions::sql_function_names;
 
 /// The statement that selects the objects to transfer. It goes by their names, because a host may keep its own in the
 /// schemas.
@@ -26,16 +27,14 @@ static WRONGLY_OWNED_OBJECTS_SQL: LazyLock<String> = LazyLock::new(|| {
             },
         );
     let relations = created.chain([QUEUE_SCHEMA.migrations_table, IDENTITY_SCHEMA.migrations_table]);
-    let mut names = crate::model::functions::sql_function_names();
-    names.extend(functions::LEGACY_FUNCTIONS.map(|(name, _)| name));
     format!(
         include_str!("misplaced.sql"),
         relations = relations.collect::<Vec<_>>().join(","),
-        functions = names.join(",")
+        functions = sql_function_names().join(",")
     )
 });
 
-/// Whether an earlier release has left objects with an administrator, and this role can transfer all of them.
+/// Whether some objects belong to an administrator, and this role can transfer all of them.
 pub(super) async fn needs_transfer(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
     let sql = format!(
         "select pg_catalog.bool_and(m.is_own and m.is_accepted) is true from ({}) m",

@@ -70,6 +70,8 @@ impl<'a> MigrationPlan<'a> {
                     steps.push((text, MigrationStep::DropIndex(name)));
                     continue;
                 }
+                // It locks a table only if one of these indexes exists.
+                ["drop", "index", "if", "exists", ref names @ ..] => locked_tables.extend(names),
                 ["create", "schema", "if", "not", "exists", name] => {
                     steps.push((text, MigrationStep::CreateSchema(name)));
                     continue;

@@ -9,14 +9,13 @@
 
 use serde_json::Value;
 
-use super::apply::TABLE_LOCK_TIMEOUT;
+use super::apply::{TABLE_LOCK_TIMEOUT, name_dependents_sql};
 use super::plan::{IndexBuildMode, MigrationPlan};
 use super::settings::MIGRATION_SESSION_SETTINGS;
 use super::{
     IDENTITY_SCHEMA, MIN_SERVER_VERSION, MissingMigrationHistoryError, QUEUE_SCHEMA, functions, lock,
-    newest_known_version, oldest_supported_server, ownership, retired, table_locks,
+    newest_known_version, oldest_supported_server, ownership, table_locks,
 };
-use crate::keys::hex;
 
 /// Returns SQL that does the same as [`migrate`](crate::migrate) if `adds_identity` is true, and otherwise as
 /// [`migrate_without_identity`](crate::migrate_without_identity). Run it as one string inside one transaction. It
@@ -36,7 +35,7 @@ pub fn migration_sql(adds_identity: bool) -> String {
             let changes = dollar_quote(&plan.changes_sql(IndexBuildMode::InTransaction));
             let table = part.migrations_table;
             let version = part.stored_version(migration);
-            let checksum = hex(&migration.checksum);
+            let checksum = hex::encode(&migration.checksum);
             format!("({nth}, '{table}', {is_added}, {version}, {description},\n'{checksum}',\n{locks},\n{changes})")
         }));
     }
@@ -50,8 +49,6 @@ pub fn migration_sql(adds_identity: bool) -> String {
         oldest_major = oldest_supported_server(),
         lock = lock::MIGRATION_LOCK_KEY,
         longest_wait = lock::MIGRATION_LOCK_TIMEOUT.as_secs(),
-        factor_of_sqlx = lock::SQLX_LOCK_KEY_FACTOR,
-        longest_wait_for_older = lock::LEGACY_LOCK_TIMEOUT.as_secs(),
         migrations = migrations.join(",\n\n"),
         queue_list = QUEUE_SCHEMA.migrations_table,
         newest_of_queue = newest_known_version(&QUEUE_SCHEMA),
@@ -59,8 +56,8 @@ pub fn migration_sql(adds_identity: bool) -> String {
         refuse_other_owner = ownership::check_privileges_sql(),
         tables_to_transfer = ownership::tables_to_transfer_sql(),
         lock_tables = table_locks::lock_block_sql("to_lock", TABLE_LOCK_TIMEOUT),
+        apply = name_dependents_sql(include_str!("apply_missing.sql")),
         functions = functions::install_sql(),
-        drop_retired_indexes = retired::drop_indexes_sql(),
     )
 }
 

@@ -14,8 +14,6 @@ $postrider$;
 
 do $postrider$
 declare
-    crc       bigint := 4294967295;
-    db_name   bytea := convert_to(current_database(), 'UTF8');
     migration record;
     listed    bytea;
     is_whole  boolean;
@@ -41,18 +39,6 @@ begin
             raise exception 'postrider: another process is migrating this database. Run this again when it has finished'
                 using errcode = 'object_in_use';
         end if;
-        perform pg_sleep(0.1);
-    end loop;
-    -- Older releases take the lock of sqlx, whose key comes from a CRC-32. A host's own migrations may hold it for long.
-    for place in 0 .. length(db_name) - 1 loop
-        crc := crc # get_byte(db_name, place);
-        for nth in 1 .. 8 loop
-            crc := (crc >> 1) # ((crc & 1) * 3988292384);
-        end loop;
-    end loop;
-    started := clock_timestamp();
-    while not pg_try_advisory_xact_lock({factor_of_sqlx} * (crc # 4294967295))
-          and clock_timestamp() < started + interval '{longest_wait_for_older} s' loop
         perform pg_sleep(0.1);
     end loop;
 
@@ -106,26 +92,9 @@ begin
     -- All tables at once, because a later wait for one of them could deadlock with a login.
 {lock_tables}
 
-    for migration in
-        select m.list, m.version, m.description, m.checksum, m.text
-          from rows from (jsonb_to_recordset(missing) as (list text, version bigint, description text, checksum bytea, text text))
-               with ordinality as m
-         order by m.ordinality
-    loop
-        started := clock_timestamp();
-        execute migration.text;
-        execute format('insert into %s (version, description, success, checksum, execution_time) values ($1, $2, true, $3, $4)',
-                       migration.list)
-          using migration.version, migration.description, migration.checksum,
-                (extract(epoch from clock_timestamp() - started) * 1e9)::bigint;
-    end loop;
+{apply}
 
 {functions}
-
-    -- Logins must not wait for the locks above while this waits for another one.
-    if to_lock = '{{}}' or 'postrider.deliveries' = any (to_lock) then
-{drop_retired_indexes}
-    end if;
 end
 $postrider$;
 

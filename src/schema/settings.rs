@@ -7,7 +7,7 @@ pub(super) const LOCK_TIMEOUT: &str = "5s";
 
 /// A role or database may have limits that suit its requests. They would end a migration of a large table, or override
 /// the limits that a migration needs.
-pub(super) const MIGRATION_SESSION_SETTINGS: [(&str, &str); 10] = [
+pub(super) const MIGRATION_SESSION_SETTINGS: [(&str, &str); 11] = [
     ("statement_timeout", "0"),
     ("lock_timeout", LOCK_TIMEOUT),
     ("idle_in_transaction_session_timeout", "0"),
@@ -17,6 +17,8 @@ pub(super) const MIGRATION_SESSION_SETTINGS: [(&str, &str); 10] = [
     ("default_transaction_isolation", "read committed"),
     ("standard_conforming_strings", "on"),
     ("check_function_bodies", "on"),
+    // `drop … if exists` sends a notice for each object that is gone.
+    ("client_min_messages", "warning"),
     ("search_path", "pg_catalog"),
 ];
 

@@ -1,5 +1,8 @@
 //! Records a [`Mail`], a [`WebhookEvent`], a [`Logout`] or a [`SimpleMessage`] in your transaction, with any driver.
 //!
+//! Every host needs these messages, and the crate's root exports most of them. Pass one to [`Postrider::send`]. Only a
+//! process that records without sending needs an [`Outbox`].
+//!
 //! ```no_run
 //! use postrider::send::{Logout, Mail, Outbox, SendError};
 //!
@@ -10,6 +13,8 @@
 //! tx.commit().await?;
 //! # Ok(()) }
 //! ```
+//!
+#![doc = embed_link!("Postrider::send")]
 
 use sqlx::PgConnection;
 
@@ -88,7 +93,11 @@ impl Outbox {
         message: impl Message,
     ) -> Result<Vec<DeliveryId>, SendError> {
         let statement = message.statement_without_blocking(self).await?;
-        Ok(statement.run(connection).await??)
+        let ids = statement.run(connection).await??;
+        for delivery in &ids {
+            tracing::debug!(target: "postrider::delivery", %delivery, "recorded");
+        }
+        Ok(ids)
     }
 
     /// Like [`send`](Self::send), for any other driver: run the statement in your transaction.

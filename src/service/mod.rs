@@ -1,5 +1,7 @@
 //! All of Postrider inside your process: [`Settings`], start, routes and shutdown.
 //!
+//! Most hosts start here, with [`Postrider::builder`] or [`Postrider::from_env`].
+//!
 //! Needs the feature `embed`.
 //!
 //! ```no_run
@@ -16,22 +18,18 @@
 //! of metrics only [on request](Builder::install_metrics).
 
 mod builder;
-// `internal` exports parts of the hidden modules.
-#[doc(hidden)]
+#[allow(missing_docs)] // only `internal` exports the items without them
 pub(crate) mod checks;
 mod customer;
-#[doc(hidden)]
+#[allow(missing_docs)] // only `internal` exports the items without them
 pub(crate) mod database;
-#[doc(hidden)]
 pub(crate) mod failure;
 mod generation;
-#[doc(hidden)]
+#[allow(missing_docs)] // only `internal` exports the items without them
 pub(crate) mod http;
 mod monitor;
-#[doc(hidden)]
 pub(crate) mod plan;
 mod running;
-#[doc(hidden)]
 pub(crate) mod settings;
 
 pub use self::builder::Builder;

@@ -1,13 +1,15 @@
 //! Reads the columns of deliveries for the admin page, the API and the command line.
 //!
-//! `DeliveryRow` is released and exhaustive, so it can gain no field. [`DeliveryDetails`] is not released, and has the
-//! newer columns. It leaves out the payload, which lists must not return, and the reason, which customers must not see.
+//! `DeliveryRow` is public and exhaustive, so a new field would break hosts. [`DeliveryDetails`] has the other
+//! columns. It leaves out the payload, which lists must not return, and the reason, which customers must not see.
 
 use postrider_actors::DeliveryId;
 use sqlx::{AssertSqlSafe, PgConnection};
 use uuid::Uuid;
 
 use crate::channels::about::TOPIC_COLUMNS_SQL;
+use crate::channels::scim::done::describe_done;
+use crate::model::names;
 use crate::queue::inspect::receipt::StoredReceipt;
 use crate::queue::{DELIVERY_ROW_COLUMNS_SQL, DeliveryRow};
 
@@ -17,7 +19,7 @@ pub struct DeliveryDetails {
     /// The released columns.
     #[sqlx(flatten)]
     pub row: DeliveryRow,
-    /// The [topic's](crate::channels::Topic) type of event or kind of mail.
+    /// The [topic's](crate::channels::about::Topic) type of event or kind of mail.
     pub event_type: Option<String>,
     /// The topic's recipient. A link or an announcement has none, because its address is read at send time.
     pub address: Option<String>,
@@ -31,6 +33,12 @@ pub struct DeliveryDetails {
 }
 
 impl DeliveryDetails {
+    /// Says what a SCIM change has done at its destination so far, such as "disabled the user".
+    pub fn done_in_words(&self) -> Option<String> {
+        let metadata = self.row.metadata.as_ref().filter(|_| self.row.channel == names::SCIM)?;
+        describe_done(metadata, self.event_type.as_deref()?)
+    }
+
     /// Reads those of `ids` that exist, the newest first.
     ///
     /// # Errors

@@ -10,8 +10,8 @@ use crate::model::diagnosis::{
 use crate::model::names;
 use crate::model::policy::MAIL_CHANNELS;
 use crate::queue::QueueSnapshot;
+use crate::queue::inspect::messages::{ago, format_duration};
 use crate::queue::inspect::problems::ChannelVerdict;
-use crate::queue::messages::{ago, format_duration};
 
 /// Says whether resets and logouts are being delivered.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

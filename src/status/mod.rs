@@ -10,7 +10,7 @@ mod scope;
 pub mod search;
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use chrono::{DateTime, TimeDelta, Utc};
 use sqlx::PgConnection;
@@ -28,7 +28,7 @@ use crate::channels::name_receivers;
 use crate::model::boxed::BoxFuture;
 use crate::model::diagnosis::{Diagnosis, Party, Severity};
 use crate::model::names;
-use crate::queue::{Counted, Problem, ProblemState, QueueSnapshot, ReplicaTrouble};
+use crate::queue::{Counted, Problem, ProblemState, QueueSnapshot, ReplicaTrouble, read_customer_holds};
 
 /// If more owners than this share an error, they are not told apart.
 const MAX_LISTED_OWNERS: usize = 25;
@@ -119,7 +119,10 @@ pub fn read_status<'a>(
         let keeps_old_apart = true;
         problems.extend(snapshot.merge_problems(MAX_LISTED_OWNERS, keeps_old_apart));
         let naming_error = name_receivers(connection, &mut problems).await.err().map(|error| error.to_string());
-        let (old, current) = problems.drain(count_for_programs..).partition(Problem::is_stale);
+        let (old, mut current) = problems.drain(count_for_programs..).partition(Problem::is_stale);
+        if owner.is_none() && channel.is_none_or(|channel| channel == names::WEBHOOK) {
+            merge_customer_holds(connection, &mut current).await?;
+        }
 
         let has_scim = channel.is_none_or(|channel| channel == names::SCIM);
         let access = if has_scim { AccessReport::read(connection, owner).await? } else { AccessReport::default() };
@@ -149,6 +152,24 @@ pub fn read_status<'a>(
             snapshot,
         })
     })
+}
+
+/// Replaces the holds of a customer's endpoints with the customer's hold, because one action ends them all.
+async fn merge_customer_holds(connection: &mut PgConnection, problems: &mut Vec<Problem>) -> Result<(), sqlx::Error> {
+    if !problems.iter().any(Problem::is_hold) {
+        return Ok(());
+    }
+
+    // A lone endpoint keeps its own hold, which has its name, unless other customers' endpoints have displaced it.
+    let listed: HashSet<&String> = problems.iter().filter_map(|problem| problem.held_customer.as_ref()).collect();
+    let mut holds = read_customer_holds(connection).await?;
+    holds.retain(|(hold, has_several)| *has_several || hold.owner.as_ref().is_none_or(|name| !listed.contains(name)));
+    let holds: Vec<Problem> = holds.into_iter().map(|(hold, _)| hold).collect();
+
+    let customers: HashSet<&String> = holds.iter().filter_map(|hold| hold.held_customer.as_ref()).collect();
+    problems.retain(|problem| problem.held_customer.as_ref().is_none_or(|customer| !customers.contains(customer)));
+    problems.extend(holds);
+    Ok(())
 }
 
 /// Whether the problem goes on, or ended only just now.

@@ -4,10 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider::host::channel::{Channel, Channels};
 use postrider::outbound::{AddressPolicy, Destination, HeaderMap, HttpsClient, judge};
 use postrider::queue::{Effect, Reads};
-use postrider::{Event, NewDelivery, Occurred, RecordError};
+use postrider::{Channel, ChannelPolicy, Channels, Event, NewDelivery, Occurred, RecordError};
 use postrider_actors::{Attempted, ChannelName, Lease, Outcome, Reason, Transport};
 use serde::{Deserialize, Serialize};
 use sqlx::PgConnection;
@@ -51,12 +50,8 @@ struct ChaosChannel {
 
 #[async_trait]
 impl Channel for ChaosChannel {
-    fn name(&self) -> ChannelName {
-        name(self.channel)
-    }
-
-    fn max_age(&self) -> Duration {
-        Duration::from_secs(3600)
+    fn policy(&self) -> ChannelPolicy {
+        ChannelPolicy::new(name(self.channel)).with_max_age(Duration::from_secs(3600))
     }
 
     async fn deliveries(&self, _: &mut PgConnection, event: &Occurred<'_>) -> Result<Vec<NewDelivery>, RecordError> {

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use postrider::Recorder;
 use postrider::queue::{PgQueue, connect_options, pool_options};
-use postrider_actors::{ChannelPolicy, Queue, Search, Settled, Status, Verdict};
+use postrider_actors::{ChannelPolicy, Queue, RecordOptions, Search, Settled, Status, Verdict};
 use sqlx::{Connection, PgConnection};
 
 use crate::channel::{Happened, name, recording};
@@ -93,7 +93,7 @@ pub async fn leave_no_connections_behind() {
     record(&mut operator).await;
     let pool = pool_options(patience).max_connections(MOST).connect_lazy_with(connect_options(cluster.options()));
     let queue = PgQueue::new(pool);
-    let policy = ChannelPolicy { name: name(1), max_age: LEASE };
+    let policy = ChannelPolicy::new(name(1), LEASE);
     let claimed = queue.claim(&name(1), 1.try_into().unwrap(), LEASE, Search::All).await.unwrap();
     commits_wait_for(&mut operator, "nobody").await;
 
@@ -108,7 +108,10 @@ pub async fn leave_no_connections_behind() {
     assert!(most <= i64::from(MOST) + 2, "{most} connections");
     // An outcome waits for no standby.
     let ended = claimed[0].ended(Verdict::Succeeded);
-    assert_eq!(queue.record(&policy, &[ended]).await.unwrap().settled, [Settled::Recorded(Status::Succeeded)]);
+    assert_eq!(
+        queue.record(&policy, &[ended], RecordOptions::default()).await.unwrap().settled,
+        [Settled::Recorded(Status::Succeeded)]
+    );
 
     commits_wait_for(&mut operator, "").await;
     let mut leases = Vec::new();

@@ -8,14 +8,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use postrider::host::channel::Channels;
 use postrider::outbound::{HttpsClient, HttpsConfig};
 use postrider::queue::{Effect, PgQueue, Reads, connect_options, pool_options};
-use postrider::{Subsystem, SubsystemConfig};
+use postrider::{Channels, Subsystem, SubsystemConfig};
 use postrider_actors::{
     AuditPolicy, ChannelName, ChannelPolicy, ChildId, ClaimToken, CleanedUp, DeliveryId, Ended, Engine, EngineChannel,
     FindingCount, Lease, PendingCount, Queue, QueueError, RecordOptions, Recorded, Retention, Search, SenderIndex,
-    Successor,
 };
 use serde::{Deserialize, Serialize};
 use sqlx::ConnectOptions;
@@ -149,7 +147,10 @@ async fn watched(options: PgConnectOptions, pool_size: Option<u32>, channels: &C
     let pool = pool_options(config.queue_timeout)
         .max_connections(SHARED_IF_WATCHED)
         .connect_lazy_with(connect_options(options));
-    let engine_channels = channels.iter().zip(channels.policies());
+    // Every channel gets the engine's timing and slots.
+    let policies = channels.policies().into_iter();
+    let policies = policies.map(|policy| postrider_actors::ChannelPolicy::new(policy.name, policy.max_age));
+    let engine_channels = channels.iter().zip(policies);
     let reads = Reads::new(pool.clone());
     let engine_channels = engine_channels
         .map(|(channel, policy)| EngineChannel { policy, transport: channel.transport(&reads) })
@@ -185,25 +186,21 @@ impl Queue for Watched {
         self.queue.next_look(channel)
     }
 
-    async fn record(&self, channel: &ChannelPolicy, ended: &[Ended<Effect>]) -> Result<Recorded, QueueError> {
-        Ok(self.record_with(channel, ended, RecordOptions::default()).await?.0)
-    }
-
-    async fn record_with(
+    async fn record(
         &self,
         channel: &ChannelPolicy,
         ended: &[Ended<Effect>],
         options: RecordOptions,
-    ) -> Result<(Recorded, Vec<Successor>), QueueError> {
+    ) -> Result<Recorded, QueueError> {
         for one in ended {
             self.log.recording(one);
         }
         let _turn = self.turns.acquire().await;
-        let (recorded, successors) = self.queue.record_with(channel, ended, options).await?;
+        let recorded = self.queue.record(channel, ended, options).await?;
         for (one, settled) in ended.iter().zip(&recorded.settled) {
             self.log.settled(one, *settled);
         }
-        Ok((recorded, successors))
+        Ok(recorded)
     }
 
     fn lets_wait(&self, channel: &ChannelName, ended: &Ended<Effect>) -> bool {

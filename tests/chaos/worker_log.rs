@@ -130,7 +130,9 @@ impl<'a> Attempt<'a> {
             Outcome::Retry { reason, .. }
             | Outcome::Deferred { reason, .. }
             | Outcome::Failed { reason }
-            | Outcome::Cancelled { reason } => matches!(reason, postrider_actors::Reason::Code(_)),
+            | Outcome::Cancelled { reason } => {
+                matches!(reason, postrider_actors::Reason::Code(_) | postrider_actors::Reason::Declared(_))
+            }
         };
         let succeeded = *outcome == Outcome::Succeeded;
         self.log.write(&Line::Ended { token: self.token, succeeded, answered });

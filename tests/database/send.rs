@@ -2,14 +2,15 @@
 
 use std::task::Poll;
 
-use postrider::channels::mail::links::LinkKey;
 use postrider::channels::mail::{self, SealKey};
 use postrider::channels::webhook;
+use postrider::internal::TEST_PAGE;
+use postrider::keys::link_key::LinkKey;
 use postrider::keys::signing::{SigningAlgorithm, SigningKey, SigningKeys};
+use postrider::receivers::ReceiverError;
 use postrider::send::{DeliveryId, Message, Outbox};
 use postrider::{Logout, Mail, Refusal, SendError, WebhookEvent};
 use serde_json::{Value, json};
-use sqlx::postgres::PgDatabaseError;
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 use support::TestDatabase;
 use support::outbound::Captured;
@@ -135,25 +136,19 @@ async fn a_refusal_records_nothing_hides_content_and_lets_the_host_commit() {
 }
 
 #[tokio::test]
-async fn sqlx_calls_return_the_sql_error_and_let_the_host_commit() {
+async fn calls_with_sqlxs_error_return_the_refusal_in_it_and_let_the_host_commit() {
     let (database, mut connection) = host().await;
-    let parts = |error: sqlx::Error| {
-        let error = error.into_database_error().unwrap().downcast::<PgDatabaseError>();
-        (error.code().to_owned(), error.message().to_owned(), error.detail().map(str::to_owned))
+    let parts = |error: &sqlx::Error| {
+        let error = error.as_database_error().unwrap();
+        (error.code().unwrap().into_owned(), error.message().to_owned())
     };
     for (begin, commit) in [("begin", "commit"), ("select", "select")] {
         execute(&mut connection, begin).await;
         execute(&mut connection, SIGN_UP).await;
         let (host, odd) = (&mut connection, r"it's \' $$ 100%");
         for (error, call, value) in [
-            (Mail::new("a", "b").to("a@b,c").send(host).await.err(), "send_mail(array[$1], 'a', 'b')", "a@b,c"),
-            (code_mail().to("\0").send(host).await.err(), "send_mail(array[$1], 'a', 'b')", "\0"),
-            (
-                code_mail().with_header(odd, "1").send(host).await.err(),
-                "send_mail('{ada@rcpt.example}', 'a', 'b', headers => jsonb_build_object($1, '1'))",
-                odd,
-            ),
             (webhook::send(host, "acme", odd, &json!(1)).await.err(), "send_webhook('acme', $1, '1')", odd),
+            (webhook::send(host, "\0", "a", &json!(1)).await.err(), "send_webhook($1, 'a', '1')", "\0"),
             (
                 webhook::send(host, "acme", "a", &json!("\0")).await.err(),
                 "send_webhook('acme', 'a', $1::jsonb)",
@@ -161,15 +156,14 @@ async fn sqlx_calls_return_the_sql_error_and_let_the_host_commit() {
             ),
         ] {
             let direct = sqlx::query(AssertSqlSafe(format!("select postrider.{call}"))).bind(value);
-            assert_eq!(parts(error.unwrap()), parts(direct.execute(database.pool()).await.unwrap_err()));
+            assert_eq!(parts(&error.unwrap()), parts(&direct.execute(database.pool()).await.unwrap_err()));
         }
-        let quoting = Mail::new("a", "b").send(host).await.unwrap_err();
-        assert!(postrider::receivers::refusal(&quoting).unwrap().1.unwrap().contains("array['ada@example.com']"));
-        assert_eq!(parts(mail::send_test(host, odd, mail::TEST_PAGE).await.unwrap_err()).0, "22023");
-        assert_eq!(
-            parts(mail::send_test_announcement(host, "ada@rcpt.example", "a", "\0").await.unwrap_err()).0,
-            "22P05"
-        );
+
+        let malformed = mail::send_test(host, odd, TEST_PAGE).await.unwrap_err();
+        assert_eq!(parts(&malformed).0, "22023");
+        assert!(matches!(ReceiverError::from(malformed), ReceiverError::Refused { next: Some(_), .. }));
+        let with_nul = mail::send_test_announcement(host, "ada@rcpt.example", "a", "\0").await.unwrap_err();
+        assert_eq!(parts(&with_nul).0, "22P05");
         execute(&mut connection, commit).await;
     }
     assert_eq!(users_and_deliveries(&mut connection).await, (2, 0));

@@ -2,6 +2,7 @@
 
 use postrider::host::testing::{DeliverError, answer, deliver_all};
 use postrider::local::mailbox::Mailbox;
+use postrider::send::Outbox;
 use postrider::{Mail, Postrider, Settings};
 use sqlx::AssertSqlSafe;
 use tempfile::TempDir;
@@ -12,8 +13,6 @@ use support::program::{Serve, TIMEOUT, command, run, run_command};
 use support::{TempDirExt, TestDatabase, eventually, releases, temp_dir};
 
 const REAL_SERVICE: &[&str] = &["a real service has delivered", "use another database"];
-/// Leaves a database as a demo of 0.8.0 or earlier does.
-const REMOVE_MARK: &str = "update postrider.compatibility set dev_started_at = null";
 
 struct Site {
     scratch: TempDir,
@@ -45,7 +44,10 @@ impl Site {
     }
 
     async fn record_reset(&self) {
-        Mail::new("Reset", "Link").to("ida@rcpt.example").send(&mut self.database.connect().await).await.unwrap();
+        Outbox::new()
+            .send(&mut self.database.connect().await, Mail::new("Reset", "Link").to("ida@rcpt.example"))
+            .await
+            .unwrap();
     }
 
     async fn assert_demo_is_refused(&self) {
@@ -87,23 +89,10 @@ async fn a_demo_follows_other_demos_but_no_service_that_came_after_them() {
     run_command(site.command(&["demo"])).await.ok();
     open_admin_page().await;
     run_command(site.command(&["demo"])).await.ok();
-    site.database.execute(REMOVE_MARK).await;
-    // Those releases also left mail without its account.
-    site.database.execute("delete from postrider_identity.accounts where handle like '%-carol'").await;
-    run_command(site.command(&["demo"])).await.ok();
     let deliveries: i64 = site.database.scalar("select count(*) from postrider.deliveries").await;
-    assert_eq!(deliveries, 17 + 1, "those of one demo, and the mail that may be another program's");
+    assert_eq!(deliveries, 17, "those of one demo");
 
     site.serve(&[]).await.terminate().await;
-    site.assert_demo_is_refused().await;
-
-    // Without the mark, first its heartbeat shows the service, and then its mail.
-    site.database.execute(REMOVE_MARK).await;
-    let serve = site.serve(&[]).await;
-    site.assert_demo_is_refused().await;
-    site.record_reset().await;
-    eventually(TIMEOUT, "the reset has arrived", async || site.relay.received().len() == 1).await;
-    serve.terminate().await;
     site.assert_demo_is_refused().await;
 }
 

@@ -5,9 +5,7 @@ use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use postrider::Recorder;
 use postrider::channels::BackchannelLogout;
-use postrider::host::channel::{Channel, Channels};
 use postrider::identity::{
     NewClient, ReferenceDirectory, RevokedBy, Sessions, create_account, create_session, issue_code, redeem_code,
     register_client, revoke_sessions,
@@ -15,6 +13,7 @@ use postrider::identity::{
 use postrider::keys::signing::{SigningAlgorithm, SigningKey, SigningKeys};
 use postrider::local::ca::Ca;
 use postrider::outbound::{AddressPolicy, HttpsClient, HttpsConfig};
+use postrider::{Channel, Channels, Recorder};
 use serde_json::Value;
 use sqlx::{Connection, PgConnection};
 use tempfile::TempDir;

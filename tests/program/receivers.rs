@@ -337,9 +337,10 @@ async fn waiting_deliveries_keep_the_old_url_or_get_the_new_one_as_asked(site: R
     site.verb(&["release", &id]).await.ok();
     site.delivered(&id, 3).await;
     assert_eq!(["acme", "second", "third"].map(|path| site.posts_to(path)), [1, 0, 2]);
-    let acts = postrider::queue::operator_acts(&mut site.database.connect().await, 10).await.unwrap();
-    let words = format!("redirected 1 delivery of {id} in {} to its new URL", site.kind.channel);
-    assert!(acts.iter().any(|act| act.by() == "kim" && act.words() == words), "{acts:?}");
+    let acts = support::operator_actions(&mut site.database.connect().await).await;
+    let ending = format!(" in {} to its new URL", site.kind.channel);
+    let is_redirection = |act: &String| act.starts_with("kim redirected 1 delivery of ") && act.ends_with(&ending);
+    assert!(acts.iter().any(is_redirection), "{acts:?}");
 }
 
 async fn a_retry_goes_to_the_corrected_url(site: ReceiverFixture) {
@@ -487,6 +488,6 @@ async fn names_are_found_without_the_identity_schema() {
     let mut connection = site.database.connect().await;
     sqlx::query("drop schema postrider_identity cascade").execute(&mut connection).await.unwrap();
     let owners = [("webhook", id.as_str()), ("backchannel_logout", "shop"), ("scim", &id), ("email", &id)];
-    let names = postrider::channels::receiver_names(&mut connection, &owners).await.unwrap();
+    let names = postrider::internal::receiver_names(&mut connection, &owners).await.unwrap();
     assert_eq!(Vec::from_iter(names), [(("webhook".to_owned(), id.clone()), "acme (billing)".to_owned())]);
 }

@@ -1,4 +1,4 @@
-"""Upgrades two replicas of an earlier release as docs/upgrading.md says, and goes back, while hosts log in.
+"""Upgrades two replicas of the last release as docs/upgrading.md says, and goes back, while hosts log in.
 
 `make rolling-upgrade` runs this. It fails if a login fails or waits a second for a lock, if a committed message is
 missing, if an ordered one overtakes another, or if the new program's audit finds something.
@@ -220,7 +220,7 @@ def check_messages(site: Site) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("old", type=Path, help="the program of release 0.3.0 or later")
+    parser.add_argument("old", type=Path, help="the program of the last release")
     parser.add_argument("new", type=Path, help="the program that replaces it")
     arguments = parser.parse_args()
     old, new = arguments.old.resolve(), arguments.new.resolve()

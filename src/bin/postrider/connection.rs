@@ -4,12 +4,15 @@ use std::error::Error;
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
-pub(super) use postrider::internal::database::{COMMAND_TIMEOUT, ConnectAttempts, ResponseTimeoutError, connect};
+pub(super) use postrider::internal::database::{
+    BULK_TIMEOUT, BULK_TIMEOUT_HINT, COMMAND_TIMEOUT, ConnectAttempts, ResponseTimeoutError, connect,
+};
 use postrider::internal::database::{
     DEFAULT_IDLE_IN_TRANSACTION_TIMEOUT, Limits, check_schema, connect_with_timeouts, missing_identity_schema_failure,
     schema_failure,
 };
-use postrider::queue::{LONGEST_SILENCE, has_identity_schema, was_cut_off};
+use postrider::internal::{LONGEST_SILENCE, was_cut_off};
+use postrider::queue::has_identity_schema;
 use sqlx::{Connection, PgConnection};
 
 use super::arguments::GlobalArguments;
@@ -20,8 +23,12 @@ use super::stderr::print_stderr;
 /// How often a transaction is repeated after the server has ended its session.
 const MAX_TRANSACTION_RETRIES: u32 = 4;
 
-/// The time limit of a command that changes many rows, or waits for a confirmation.
-pub(super) const BULK_TIMEOUT: Duration = Duration::from_secs(3600);
+/// The advice after a timeout. It names no cause, because a lock, a slow link and a busy server all look the same.
+pub(super) const TIMEOUT_HINT: &str = "a change that was committed stays, so check for it before you run the command \
+                                       again; `postrider doctor` checks the database";
+/// Like [`TIMEOUT_HINT`], for a command that only reads.
+pub(super) const READ_TIMEOUT_HINT: &str =
+    "nothing was changed; run the command again, or check the database with `postrider doctor`";
 
 /// A command's connection, which it can replace.
 pub(super) struct ReconnectingSession<'a> {
@@ -164,10 +171,10 @@ async fn work_with_schema_checks<T>(
 }
 
 /// Whether the database's error names a table or function of the identity schema. Names are the same in every language
-/// of the server.
+/// of the server. A refusal says only that a schema is missing, and that of the queue was checked before.
 fn mentions_identity_schema(failure: &Failure) -> bool {
     let (message, _) = failure.told();
-    ["postrider_identity", "postrider.log_out", "postrider.send_email", "postrider.tell_streams"]
+    ["postrider_identity", "postrider.log_out", "postrider.send_email", "postrider.tell_streams", "schema is missing"]
         .iter()
         .any(|name| message.contains(name))
 }

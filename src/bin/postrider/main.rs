@@ -16,7 +16,6 @@ mod doctor;
 mod json;
 mod logging;
 mod login;
-mod memory;
 mod operator;
 mod or_fail;
 mod progress;
@@ -40,7 +39,7 @@ use clap::FromArgMatches;
 use clap::parser::ValueSource;
 use postrider::internal::failure;
 use postrider::internal::settings::redaction;
-use postrider::model::time::duration;
+use postrider::internal::time::duration;
 
 use self::arguments::{Arguments, Command, GlobalArguments};
 use self::commands::{
@@ -51,11 +50,16 @@ use self::failure::{Exit, Failure};
 use self::or_fail::OrFail;
 use self::signals::ShutdownSignals;
 
+/// One thread often frees what another has allocated, and glibc is slow at that. jemalloc would have to know the size
+/// of a page when it is compiled, and takes many times as long to compile.
+#[cfg(feature = "mimalloc")]
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// How long tasks that still run may take to end after a command.
 const RUNTIME_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 fn main() -> ExitCode {
-    memory::pin_mmap_threshold();
     let argv: Vec<_> = std::env::args_os().collect();
     if let Some(help) = arguments::help::usage_if_no_arguments(&argv) {
         help.exit();

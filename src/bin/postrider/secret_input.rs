@@ -2,7 +2,8 @@
 
 use std::io::{self, IsTerminal, Write};
 
-use postrider::keys::text_file::{self, TextProblem};
+use postrider::internal::text_file;
+use postrider::keys::text_file::TextProblem;
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr};
 
 use super::failure::{Exit, Failure};

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use clap::Command;
-use postrider::keys::text_file::{self, SMALL};
+use postrider::internal::text_file::{self, SMALL};
 
 use crate::settings::{map_arguments, with_default};
 

@@ -1,6 +1,11 @@
 //! backchannel_logout: tells each client that has tokens from a session that it ended (OIDC Back-Channel Logout 1.0).
+//!
+//! A host needs [`Clients`] and [`ClientSettings`] only to register clients in Postrider's tables. It records a
+//! [`Logout`](crate::Logout), and [`Postrider::builder`] builds the channel.
+//!
+#![doc = embed_link!("Postrider::builder")]
 
-mod form;
+pub(crate) mod form;
 mod payload;
 mod receivers;
 pub(crate) mod record;
@@ -16,7 +21,7 @@ use async_trait::async_trait;
 use postrider_actors::{ChannelName, Transport};
 use sqlx::PgConnection;
 
-pub use self::form::{FORM_CONTENT_TYPE, logout_token_form};
+pub(crate) use self::form::{FORM_CONTENT_TYPE, logout_token_form};
 pub use self::payload::LogoutPayload;
 use self::payload::RecordedPayload;
 pub use self::receivers::{ClientSettings, Clients, send_test};

@@ -25,7 +25,7 @@ pub struct LogoutPayload {
 /// The member of the payload that holds the client's options.
 const OPTIONS_FIELD: &str = "options";
 
-/// A [`LogoutPayload`] as it is stored, with the client's options. Without options, earlier releases can read it.
+/// A [`LogoutPayload`] as it is stored, with the client's options.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct RecordedPayload {
     #[serde(flatten)]

@@ -8,27 +8,11 @@ use serde::Serialize;
 use crate::keys::signing::SigningAlgorithm;
 use crate::queue::record::{Refusal, Statement};
 
-const LOG_OUT_URI_SQL: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => case
-    when pg_catalog.to_regproc('postrider.call_with_json') is not null
-    then 'select postrider.call_with_json(''log_out_client'', $1)'
-    else '
-    select jsonb_build_array(postrider.log_out_client(
-               client => m.client, uri => m.uri, subject => m.subject, session => m.session, algorithm => m.algorithm,
-               traceparent => m.traceparent))
-      from json_to_record($1[1]::json) as m (
-               client text, uri text, subject text, session text, algorithm text, traceparent text)'
-    end)::pg_catalog.text as result";
+const LOG_OUT_URI_SQL: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text],
+    statement => 'select postrider.call_with_json(''log_out_client'', $1)')::pg_catalog.text as result";
 
-const LOG_OUT_REGISTERED_SQL: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => case
-    when pg_catalog.to_regproc('postrider.call_with_json') is not null
-    then 'select postrider.call_with_json(''log_out'', $1)'
-    else '
-    select case when postrider.log_out(
-                         subject => m.subject, session => m.session, client => m.client, traceparent => m.traceparent) >= 0
-                then to_jsonb(postrider.last_delivery_ids()) end
-      from json_to_record($1[1]::json) as m (
-               subject text, session text, client text, traceparent text)'
-    end)::pg_catalog.text as result";
+const LOG_OUT_REGISTERED_SQL: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text],
+    statement => 'select postrider.call_with_json(''log_out'', $1)')::pg_catalog.text as result";
 
 /// Tells clients by OpenID Connect Back-Channel Logout that a subject or one of its sessions has ended. It needs a
 /// [`subject`](Self::subject), a [`session`](Self::session) or both. `Debug` shows no part of it.

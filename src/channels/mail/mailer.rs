@@ -35,6 +35,10 @@ pub struct Letter {
 
 /// Renders letters into messages and hands them to the relays. Each channel has its own mailer. Give both a clone of
 /// one [`Smtp`], so that urgent mail comes first at a relay with limits.
+///
+/// Most hosts never build one, because [`Postrider::builder`] does.
+///
+#[doc = embed_link!("Postrider::builder")]
 #[derive(Debug)]
 pub struct Mailer {
     pub(super) from: Mailbox,
@@ -237,8 +241,8 @@ impl Mailer {
     /// [`Reason::InvalidAddress`] or [`Reason::InvalidMessage`]; [`Reason::UnreadablePayload`] if the delivery's id
     /// contains no time; [`Reason::SigningKey`] if the DKIM key cannot sign.
     pub fn message(&self, delivery: DeliveryId, letter: &Letter) -> Result<Message, Reason> {
-        let released = |reason| if matches!(reason, Reason::Code(_)) { Reason::InvalidMessage } else { reason };
-        self.build_message(delivery, Duration::ZERO, letter, "").map_err(released)
+        let summarise = |reason| if matches!(reason, Reason::Declared(_)) { Reason::InvalidMessage } else { reason };
+        self.build_message(delivery, Duration::ZERO, letter, "").map_err(summarise)
     }
 
     /// Builds the message from the templates of `language`, or of the closest one that has it. An error names the

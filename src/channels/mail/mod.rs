@@ -1,11 +1,13 @@
 //! E-mail: the channels [`Email`] and [`Announcement`]. They render, compose and sign messages, and hand them to relays
 //! by SMTP or through a provider's HTTP API.
 //!
+//! Most hosts need nothing here. They record a [`Mail`], and [`Postrider::builder`] builds both channels from the
+//! settings. A host that records through an [`Outbox`](crate::send::Outbox) needs a [`SealKey`].
+//!
 //! # Build the channels yourself
 //!
-//! `Postrider` builds both channels from its settings, and most services need nothing else. A host that starts a
-//! [`Subsystem`](crate::Subsystem) itself builds them like this. The module `unsubscribe` needs the feature `embed` or
-//! `http`.
+//! A host that starts a [`Subsystem`](crate::Subsystem) itself builds the channels like this. The module `unsubscribe`
+//! needs the feature `embed` or `http`.
 //!
 //! ```no_run
 //! use std::{error::Error, sync::Arc};
@@ -47,6 +49,8 @@
 //! | drop all mail, as `--drop-mail` does | `Mailer::always_dropping` |
 //! | set `--bounce-address` | `Mailer::with_bounce_address` |
 //! | run without a link key | `Email::without_links` and `Announcement::without_links` |
+//!
+#![doc = embed_link!("Postrider::builder")]
 
 pub(crate) mod announcement;
 pub mod content;
@@ -55,10 +59,10 @@ mod dkim;
 mod email;
 pub mod links;
 mod mailer;
-mod message;
-mod needed_keys;
+pub(crate) mod message;
+pub(crate) mod needed_keys;
 mod owners;
-mod receivers;
+pub(crate) mod receivers;
 mod recipient_reader;
 pub(crate) mod relays;
 pub mod smtp;
@@ -77,13 +81,12 @@ pub use self::dkim::{DkimError, DkimSigner};
 pub(crate) use self::email::deliveries_for_event;
 pub use self::email::{Email, EmailMessage, EmailPayload};
 pub use self::mailer::{Letter, Mailer};
-pub use self::message::{Attachment, ComposeError, Draft, Mailbox, Message, check_header_text, compose};
-#[doc(hidden)]
-pub use self::needed_keys::{NeededKey, needed_keys};
+pub(crate) use self::message::check_header_text;
+pub use self::message::{Attachment, ComposeError, Draft, Mailbox, Message, compose};
 pub(crate) use self::owners::find_owners_of_person;
 pub(crate) use self::receivers::MailReceivers;
 #[cfg(feature = "cli")]
 pub(crate) use self::receivers::test_content;
-pub use self::receivers::{TEST_PAGE, send_test, send_test_announcement};
+pub use self::receivers::{send_test, send_test_announcement};
 pub use crate::identity::email_address::{AddressError, EmailAddress};
 pub use crate::keys::seal_key::SealKey;

@@ -25,7 +25,7 @@ pub(crate) async fn find_owners_of_person(
     }
 
     let in_brackets = name.trim_end().strip_suffix('>').and_then(|rest| rest.rsplit_once('<'));
-    let spellings = address_spellings(connection, in_brackets.map_or(name, |(_, address)| address)).await?;
+    let spellings = address_spellings(in_brackets.map_or(name, |(_, address)| address));
     let mut owners = find_owners_of_spelling(connection, channel, name, &accounts).await?;
     for other in spellings.iter().skip(1) {
         owners.extend(find_owners_of_spelling(connection, channel, other, &accounts).await?);

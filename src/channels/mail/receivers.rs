@@ -7,15 +7,14 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use crate::channels::mail::content::{Alert, Announcement};
-use crate::channels::{EmailMessage, EmailPayload};
+use crate::channels::mail::{EmailMessage, EmailPayload};
 use crate::identity::directory::ids::{AccountId, NotificationId};
 use crate::model::names;
 use crate::queue::TEST_SUBJECT as SUBJECT;
-use crate::queue::record::{Refusal, Statement, run_or_raise};
+use crate::queue::record::{Refusal, Statement};
 use crate::receivers::{ReceiverError, Receivers};
 
 /// The page that test e-mails link to, by default.
-#[doc(hidden)]
 pub const TEST_PAGE: &str = "https://example.com/";
 
 /// The accounts of the reference domain, named by their handles.
@@ -69,7 +68,7 @@ pub async fn send_test(connection: &mut PgConnection, address: &str, page: &str)
           from json_to_record($1[1]::json) as m (address text, fields jsonb, account text)')::pg_catalog.text as result";
     let arguments = json!({ "address": address, "fields": fields, "account": SUBJECT });
     let statement = Refusal::check_no_nul([address]).and_then(|()| Statement::new(sql, &arguments));
-    run_or_raise(connection, statement).await?.pop().ok_or(sqlx::Error::RowNotFound)
+    record_one(connection, statement).await
 }
 
 /// Records an e-mail that looks like an announcement, for one address. It enters no inbox.
@@ -97,5 +96,14 @@ pub async fn send_test_announcement(
                    subject => m.subject))
           from json_to_record($1[1]::json) as m (owner text, payload jsonb, subject text)')::pg_catalog.text as result";
     let arguments = json!({ "owner": account.to_string(), "payload": payload, "subject": SUBJECT });
-    run_or_raise(connection, Statement::new(sql, &arguments)).await?.pop().ok_or(sqlx::Error::RowNotFound)
+    record_one(connection, Statement::new(sql, &arguments)).await
+}
+
+async fn record_one(
+    connection: &mut PgConnection,
+    statement: Result<Statement, Refusal>,
+) -> Result<DeliveryId, sqlx::Error> {
+    let statement = statement.map_err(Refusal::into_sqlx_error)?;
+    let mut ids = statement.run(connection).await?.map_err(Refusal::into_sqlx_error)?;
+    ids.pop().ok_or(sqlx::Error::RowNotFound)
 }

@@ -1,5 +1,8 @@
 //! Hands messages to relays, and judges their replies. A [`Relay`] is an SMTP server or a provider's HTTP API.
 //!
+//! Most hosts do not need this module. They start with [`Postrider::builder`], and name their relays in
+//! [`Settings::smtp_urls`].
+//!
 //! Guarantees:
 //!
 //! - A relay accepts a message at most once in an attempt. The next relay gets the message only if the previous relay
@@ -20,10 +23,13 @@
 //!   logged, stored or shown.
 //!
 //! Not guaranteed: outside a channel, an idle connection past its limits stays open until the next send.
+//!
+#![doc = embed_link!("Postrider::builder")]
+#![doc = embed_link!("Settings::smtp_urls")]
 
 #[cfg(fuzzing)]
 pub use super::relays::fuzzing;
 pub use super::relays::{
     ConnectionLimits, MAX_CREDENTIAL_BYTES, MAX_REPLY_BYTES, MAX_REPLY_LINES, Relay, RelayError, Security, Smtp,
-    SmtpConfig, SmtpSetupError, Stage, StageTimeouts, judge,
+    SmtpConfig, SmtpSetupError, Stage, StageTimeouts,
 };

@@ -2,16 +2,15 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
 use chrono::{DateTime, Utc};
 use postrider_actors::internal::{
-    attempt_deadline, attempt_start, channel_backoff, channel_slots, release_slot, set_max_retry_wait,
+    attempt_deadline, attempt_start, channel_backoff, channel_slots, expiry_within, release_slot, set_max_backoff,
+    set_message_expiry, update_report,
 };
-use postrider_actors::{
-    Attempted, DeliveryId, ErrorKind, Lease, Outcome, QueueError, Reason, RunningAttempt, Transport,
-};
+use postrider_actors::{Attempted, DeliveryId, ErrorKind, Lease, Outcome, QueueError, Reason, Transport};
 use sqlx::PgConnection;
 use tokio::time::Instant;
 
@@ -106,19 +105,13 @@ impl MailTransport {
 #[async_trait]
 impl Transport<Effect> for MailTransport {
     async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
-        run_attempt(self, lease, None).await
-    }
-
-    async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<Effect> {
-        run_attempt(self, lease, Some(running)).await
+        run_attempt(self, lease).await.into()
     }
 }
 
 /// An attempt of the engine. A slow relay gets more time from its lease.
 pub(super) struct MailAttempt<'a> {
     pub(super) lease: &'a Lease,
-    /// `None` if the attempt has a fixed time limit.
-    pub(super) running: Option<&'a RunningAttempt>,
     pub(super) reads: &'a Reads,
     pub(super) mailer: &'a Mailer,
     /// The mail's link ends before the delivery does.
@@ -128,12 +121,13 @@ pub(super) struct MailAttempt<'a> {
 #[async_trait]
 impl AttemptContext for MailAttempt<'_> {
     fn granted_period(&self) -> Option<Range<Instant>> {
-        self.running.map(|running| attempt_start(running)..attempt_deadline(running))
+        let running = self.lease.running();
+        Some(attempt_start(running)..attempt_deadline(running))
     }
 
     async fn extend_deadline(&self, time: Duration) -> Option<Instant> {
         let until = Instant::now() + time;
-        match self.reads.extend(self.lease, self.running?, time).await {
+        match self.reads.extend(self.lease, time).await {
             Ok(true) => Some(until),
             Ok(false) => None,
             Err(error) => {
@@ -148,37 +142,37 @@ impl AttemptContext for MailAttempt<'_> {
     }
 
     fn slots_to_exceed(&self) -> Option<ChannelSlots> {
-        let running = self.running.filter(|_| self.reads.can_exceed_slots(self.lease))?;
         // Each transport has its own `Reads`, which never moves.
-        Some(ChannelSlots { id: std::ptr::from_ref(self.reads).addr(), count: channel_slots(running) })
+        let id = std::ptr::from_ref(self.reads).addr();
+        self.reads.can_exceed_slots(self.lease).then(|| ChannelSlots { id, count: channel_slots(self.lease.running()) })
     }
 
     fn release_slot(&self) {
-        if let Some(running) = self.running {
-            release_slot(running);
-        }
+        release_slot(self.lease.running());
     }
 
     fn set_retry_pace(&self, pace: RetryPace) {
-        let Some(running) = self.running else { return };
+        let running = self.lease.running();
         let info = self.info();
         running.retry_no_sooner_than(info.min_retry_delay(pace, running.longest_backoff()));
         if let Some(wait) = info.max_retry_delay(pace, channel_backoff(running), attempt_start(running).elapsed()) {
-            set_max_retry_wait(running, wait);
+            set_max_backoff(running, wait);
         }
     }
 
     fn info(&self) -> AttemptInfo {
-        let (expires, row) = self.reads.expiry_and_facts(self.lease, self.link_expires_at);
+        let facts = &self.lease.facts;
+        let link_time_left =
+            self.link_expires_at.and_then(|ends| SystemTime::from(ends).duration_since(facts.claimed_at?).ok());
         AttemptInfo {
             is_bulk: self.lease.delivery.channel.as_str() == names::ANNOUNCEMENT,
             age: Some(self.lease.age),
-            expires_at: expires.map(Instant::from_std),
-            was_unanswered: row.was_unanswered,
-            call_id: row.event,
-            has_error: row.has_error,
+            expires_at: expiry_within(self.lease.running(), link_time_left),
+            was_unanswered: facts.was_unanswered,
+            call_id: facts.event,
+            has_error: facts.has_error,
             is_retry: self.lease.attempt_since_retry > 1,
-            can_extend: self.running.is_some(),
+            can_extend: true,
             reply_timeout: self.mailer.answer_timeout,
         }
     }
@@ -194,26 +188,25 @@ impl AttemptContext for MailAttempt<'_> {
 
 /// A mail's `Date` includes its delay, so that a reminder is not sorted among old mail. But an operator can send it
 /// early, and spam filters distrust a date in the future.
-pub(super) fn date_header_delay(reads: &Reads, lease: &Lease) -> Duration {
-    let (_, row) = reads.expiry_and_facts(lease, None);
-    let delay = Duration::from_secs(row.delay_seconds.into());
+pub(super) fn date_header_delay(lease: &Lease) -> Duration {
+    let delay = Duration::from_secs(lease.facts.delay_seconds.into());
     let soon = chrono::Utc::now() + Duration::from_secs(15 * 60);
     if super::mailer::delivery_created_at(lease.delivery.id) > Some(soon - delay) { Duration::ZERO } else { delay }
 }
 
 /// Performs one attempt. `prepare_attempt` reads the database and releases its connection before the letter is sent.
-async fn run_attempt(transport: &MailTransport, lease: &Lease, running: Option<&RunningAttempt>) -> Attempted<Effect> {
+async fn run_attempt(transport: &MailTransport, lease: &Lease) -> Outcome {
     let MailTransport { reads, mailer, .. } = transport;
-    let attempt = MailAttempt { lease, running, reads, mailer, link_expires_at: None };
+    let attempt = MailAttempt { lease, reads, mailer, link_expires_at: None };
     let channel = &lease.delivery.channel;
 
-    let outcome = match prepare_attempt(transport, &attempt).await {
+    match prepare_attempt(transport, &attempt).await {
         Ok(PreparedMail::Letter(letter)) => {
             let link_expires_at =
                 if let Content::RecoveryLink(link) = &letter.content { Some(link.expires_at) } else { None };
             let attempt = MailAttempt { link_expires_at, ..attempt };
             let delivery = lease.delivery.id;
-            let delay = date_header_delay(reads, lease);
+            let delay = date_header_delay(lease);
             let message = mailer
                 .build_or_offload(lease.delivery.payload.len(), move |mailer| {
                     let no_language = "";
@@ -225,7 +218,8 @@ async fn run_attempt(transport: &MailTransport, lease: &Lease, running: Option<&
         Ok(PreparedMail::Message(message)) => send_message(&attempt, message).await,
         Ok(PreparedMail::Obsolete(why)) => {
             count_unsent(channel, UnsentReason::Moot);
-            return Effect::not_sent(why, None);
+            update_report(lease.running(), |report| report.not_sent = Some(why));
+            Outcome::Succeeded
         }
         Ok(PreparedMail::InOtherDirectory(own_tables)) => defer_to_other_directory(reads, lease, own_tables),
         Ok(PreparedMail::Dropped) => {
@@ -237,8 +231,7 @@ async fn run_attempt(transport: &MailTransport, lease: &Lease, running: Option<&
         }
         Ok(PreparedMail::Failed(reason)) => Outcome::failed(reason),
         Err(error) => defer_after_read_error("the e-mail's data", Some(lease), &error),
-    };
-    outcome.into()
+    }
 }
 
 async fn prepare_attempt(transport: &MailTransport, attempt: &MailAttempt<'_>) -> Result<PreparedMail, QueueError> {
@@ -261,11 +254,11 @@ async fn send_message(attempt: &MailAttempt<'_>, message: Result<Message, BuildM
     match message {
         Ok(message) => {
             // The slots limit the memory, so a large message keeps its own while it waits for a slow relay.
-            if let Some(running) = attempt.running.filter(|_| message.bytes().len() > LARGE_MESSAGE_BYTES) {
-                running.keep_slot();
+            if message.bytes().len() > LARGE_MESSAGE_BYTES {
+                lease.running().keep_slot();
             }
-            if let Some((running, expires)) = attempt.running.zip(attempt.info().expires_at) {
-                postrider_actors::internal::set_delivery_expiry(running, expires);
+            if let Some(expires_at) = attempt.info().expires_at {
+                set_message_expiry(lease.running(), expires_at);
             }
             let sending: BoxFuture<'_, Outcome> = Box::pin(mailer.send_with_context(&message, attempt));
             sending.await

@@ -1,5 +1,8 @@
 //! One-click unsubscribe (RFC 8058): the pages that a host mounts.
 //!
+//! Most hosts do not need this module. They start with [`Postrider::builder`], and mount
+//! [`Postrider::receiver_routes`].
+//!
 //! Needs the feature `embed` or `http`.
 //!
 //! A mail client posts `List-Unsubscribe=One-Click` to the link in the header, without login, cookie or question. A GET
@@ -17,6 +20,9 @@
 //! let site: axum::Router = axum::Router::new().nest("/unsubscribe", router(unsubscribe));
 //! # }
 //! ```
+//!
+#![doc = embed_link!("Postrider::builder")]
+#![doc = embed_link!("Postrider::receiver_routes")]
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,9 +4,10 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use postrider_actors::internal::attempt_deadline;
+use postrider_actors::internal::{attempt_deadline, update_report};
 use postrider_actors::{Attempted, Lease, Outcome, Reason, RunningAttempt};
 
+use super::assignment::members::{FollowUpRecorder, defer_unfinished};
 use super::attempt_start::destination_id;
 use super::authorization::OAuthClients;
 use super::destinations::{ScimDestination, read_with_method};
@@ -38,7 +39,7 @@ const MAX_CONFLICT_RETRIES: u32 = 3;
 
 /// The client, the secrets and the quirks of destinations, for every attempt.
 pub(crate) struct ScimSender {
-    client: HttpsClient,
+    client: Arc<HttpsClient>,
     secrets: Arc<dyn Secrets>,
     oauth_clients: OAuthClients,
     quirks: QuirkCache,
@@ -46,7 +47,7 @@ pub(crate) struct ScimSender {
 }
 
 impl ScimSender {
-    pub(crate) fn new(client: HttpsClient, secrets: Arc<dyn Secrets>) -> Self {
+    pub(crate) fn new(client: Arc<HttpsClient>, secrets: Arc<dyn Secrets>) -> Self {
         Self {
             client,
             secrets,
@@ -62,7 +63,6 @@ impl ScimSender {
         directory: &dyn ProvisioningDirectory,
         reads: &Reads,
         lease: &Lease,
-        running: Option<&RunningAttempt>,
         StoredPayload { subject, external_id }: StoredPayload,
         settings: &AttemptSettings,
     ) -> Attempted<Effect> {
@@ -77,18 +77,28 @@ impl ScimSender {
             Err(overload) => return defer_for_overload(overload).into(),
         };
 
+        // The group is sent after its new members, so their deliveries must exist first.
+        if start.is_assigned && matches!(subject, Subject::Group(_)) {
+            let recorder = FollowUpRecorder::new(reads, start.destination.id, directory.tables());
+            match Box::pin(recorder.record_changed_members(subject.id())).await {
+                Ok(true) => {}
+                Ok(false) => return defer_unfinished().into(),
+                Err(error) => return read_error_outcome(error).into(),
+            }
+        }
+
         let peer = match self.peer_for_attempt(&start.destination, lease) {
             Ok(peer) => peer,
             Err(outcome) => return outcome.into(),
         };
-        let StartingPoint { destination, method, state } = *start;
+        let StartingPoint { destination, method, is_assigned, state } = *start;
         let mut provisioner =
-            Provisioner::new(directory, reads, peer, lease, settings, (destination, method), external_id);
+            Provisioner::new(directory, reads, peer, lease, settings, (destination, method, is_assigned), external_id);
 
         // End the attempt before the engine does. The links are then stored, so that a slow destination
         // is brought up to date over several attempts.
         let timeout = self.client.total_timeout() * 8 / 10;
-        let outcome = reconcile_with_timeout(timeout, &mut provisioner, subject, state, running).await;
+        let outcome = reconcile_with_timeout(timeout, &mut provisioner, subject, state).await;
         warn_if_unauthorized(outcome, &provisioner);
         let outcome = adjust_outcome(outcome, lease, &provisioner);
 
@@ -102,8 +112,10 @@ impl ScimSender {
 
         let effect = Effect::chain(group_refresh, replace_failures(outcome, earlier_failures));
         // Only a first attempt can know that nothing was sent, because an earlier one may have sent the change.
-        let is_unsent = outcome == Outcome::Succeeded && lease.attempt == 1 && !has_sent_request;
-        if is_unsent { Effect::not_sent(&UP_TO_DATE, effect) } else { Attempted { outcome, effect } }
+        if outcome == Outcome::Succeeded && lease.attempt == 1 && !has_sent_request {
+            update_report(lease.running(), |report| report.not_sent = Some(&UP_TO_DATE));
+        }
+        Attempted { outcome, effect }
     }
 
     /// Sends a test message, which shows whether the URL and the authorization work.
@@ -211,17 +223,19 @@ async fn reconcile_with_timeout(
     provisioner: &mut Provisioner<'_>,
     subject: Subject,
     state: DesiredAndLink,
-    running: Option<&RunningAttempt>,
 ) -> Outcome {
     let (reads, lease) = (provisioner.reads, provisioner.lease);
+    let running = lease.running();
     let needed_proof = Arc::clone(&provisioner.peer.needed_proof);
     let out_of_time = async {
         sleep_by_attempt_clock(timeout, running).await;
-        let Some(running) = running.filter(|_| needed_proof.load(Ordering::Relaxed)) else { return };
+        if !needed_proof.load(Ordering::Relaxed) {
+            return;
+        }
         running.keep_slot();
         // The rest is for storing the links.
-        if matches!(reads.extend(lease, running, timeout * 3).await, Ok(true)) {
-            sleep_by_attempt_clock(timeout * 2, Some(running)).await;
+        if matches!(reads.extend(lease, timeout * 3).await, Ok(true)) {
+            sleep_by_attempt_clock(timeout * 2, running).await;
         }
     };
     tokio::select! {
@@ -232,8 +246,7 @@ async fn reconcile_with_timeout(
 }
 
 /// Sleeps for `time`, and for as much longer as the reads between the requests have moved the attempt's deadline.
-async fn sleep_by_attempt_clock(mut time: Duration, running: Option<&RunningAttempt>) {
-    let Some(running) = running else { return tokio::time::sleep(time).await };
+async fn sleep_by_attempt_clock(mut time: Duration, running: &RunningAttempt) {
     while !time.is_zero() {
         let deadline = attempt_deadline(running);
         tokio::time::sleep(time).await;

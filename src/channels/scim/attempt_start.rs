@@ -11,7 +11,9 @@ use sqlx::{FromRow, PgConnection, Row};
 use uuid::Uuid;
 
 use super::REQUIRED_TABLES;
+use super::assignment::standing::{read_standings, store_seen_groups};
 use super::content::DesiredResource;
+use super::creation::has_reached_destination;
 use super::destinations::{ChangeMethod, DestinationRow, ScimDestination, select_destinations_sql};
 use super::links::{ResourceLink, link_columns_sql};
 use super::other_directory::needs_other_tables;
@@ -38,6 +40,41 @@ pub(super) fn destination_id(lease: &Lease) -> DestinationId {
 
 /// `None` if the destination has been removed.
 pub(super) async fn read_start(
+    reads: &Reads,
+    directory: &dyn ProvisioningDirectory,
+    lease: &Lease,
+    subject: Subject,
+) -> Result<Option<Start>, QueueError> {
+    // A further round needs a further change of the user's groups, and the caller's deadline ends them.
+    loop {
+        let mut start = match read_unrestricted(reads, directory, lease, subject).await? {
+            Some(start) if start.point.is_assigned => start,
+            start => return Ok(start),
+        };
+
+        let destination = start.point.destination.id;
+        let reading = reads.with_own_statements(async |connection| {
+            let mut standings = read_standings(connection, destination, &[subject.id()]).await?;
+            let mut standing = standings.remove(&subject.id()).unwrap_or_default();
+            if standing.has_unseen_change {
+                store_seen_groups(connection, destination, subject.id()).await?;
+            } else if !standing.is_included && matches!(subject, Subject::User(_)) {
+                // She may have an account that was made by hand, and that a failed attempt could not link.
+                standing.may_exist_unlinked |= has_reached_destination(connection, destination, subject).await?;
+            }
+            Ok(standing)
+        });
+        // The transaction that has changed her groups may have changed the user too, so all is read again.
+        let standing = reading.await?;
+        if !standing.has_unseen_change {
+            standing.restrict(&mut start.point.state);
+            return Ok(Some(start));
+        }
+    }
+}
+
+/// Reads the start as if the destination got everyone.
+async fn read_unrestricted(
     reads: &Reads,
     directory: &dyn ProvisioningDirectory,
     lease: &Lease,
@@ -96,6 +133,7 @@ macro_rules! select_start_sql {
 struct FirstRead {
     destination: ScimDestination,
     method: ChangeMethod,
+    is_assigned: bool,
     link: Option<ResourceLink>,
     /// `None` if the directory has to be asked.
     user: Option<ReferenceUser>,
@@ -111,6 +149,7 @@ impl FromRow<'_, PgRow> for FirstRead {
         Ok(Self {
             destination,
             method,
+            is_assigned: row.try_get("is_assigned")?,
             link: has_value("remote_id")?.then(|| ResourceLink::from_row(row)).transpose()?,
             user: has_value("handle")?.then(|| ReferenceUser::from_row(row)).transpose()?,
             has_host_mark: row.try_get("has_host_mark")?,
@@ -131,14 +170,15 @@ impl StartReader<'_> {
     async fn read(&self, row_security: RowSecurity) -> Result<Option<Start>, QueueError> {
         let is_unchecked = row_security == RowSecurity::Unchecked;
         let first = self.reads.with_kept_plans(async |connection| self.read_first(connection).await).await?;
-        let Some(FirstRead { destination, method, link, user, has_host_mark, has_policies }) = first else {
+        let Some(FirstRead { destination, method, is_assigned, link, user, has_host_mark, has_policies }) = first
+        else {
             return Ok(None);
         };
         if has_policies && is_unchecked {
             return Ok(None);
         }
 
-        let point = |wanted| Box::new(StartingPoint { destination, method, state: (wanted, link) });
+        let point = |wanted| Box::new(StartingPoint { destination, method, is_assigned, state: (wanted, link) });
         // No policy can appear during the one statement, because it locks its tables.
         if let Some(user) = user.filter(|_| !has_host_mark) {
             return Ok(Some(Start { point: point(Some(user.into())), needs_other_directory: false }));

@@ -5,17 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider_actors::{Attempted, ChannelName, Lease, RunningAttempt, Transport};
+use postrider_actors::{Attempted, ChannelName, Lease, Transport};
 use serde_json::{Value, json};
 use sqlx::PgConnection;
 
 use crate::channels::defer_to_newer_replica;
 use crate::channels::origin::tables_for_event;
+use crate::channels::scim::assignment::review::{attempt_review, review_payload};
+use crate::channels::scim::destinations::{Recipient, find_audience};
 pub use crate::channels::scim::order::ScimPayload;
 use crate::channels::scim::order::{StoredPayload, new_deliveries};
 use crate::channels::scim::provision::AttemptSettings;
 use crate::channels::scim::receivers::TestRequested;
-use crate::channels::scim::{ScimSender, Subject, SynchronisationRequested, destination, destinations};
+use crate::channels::scim::{ScimSender, Subject, SynchronisationRequested, destination};
 use crate::host::channel::{Channel, ChannelPolicy};
 use crate::identity::directory::ProvisioningDirectory;
 use crate::identity::directory::events::{AccountChanged, AccountDisabled, AccountPurged, GroupChanged};
@@ -69,7 +71,24 @@ const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(32).unwrap();
 ///
 /// `delete_account` and the group functions, such as `join_group`, record their own changes. With your own tables,
 /// record [`AccountChanged`], [`AccountPurged`] and [`GroupChanged`], and implement [`ProvisioningDirectory`], which
-/// also chooses each destination's accounts.
+/// also chooses each destination's accounts. Leave the setting `scim` off, and add the channel yourself. Its client
+/// then has the service's networks, roots and timeouts, also after a reload:
+///
+/// ```no_run
+/// # #[cfg(feature = "embed")]
+/// # mod example {
+/// use std::sync::Arc;
+/// use postrider::channels::Scim;
+/// use postrider::identity::directory::ProvisioningDirectory;
+/// use postrider::keys::secrets::LocalSecrets;
+/// use postrider::service::Builder;
+///
+/// fn add_scim(builder: Builder, directory: Arc<dyn ProvisioningDirectory>) -> Builder {
+///     let secrets = Arc::new(LocalSecrets::new(Some("/etc/idp/secrets".into())));
+///     builder.channel_with_client(move |client| Scim::new(Arc::clone(&directory), client, secrets.clone()))
+/// }
+/// # }
+/// ```
 pub struct Scim {
     pub(super) directory: Arc<dyn ProvisioningDirectory>,
     pub(super) sender: Option<Arc<ScimSender>>,
@@ -92,8 +111,12 @@ impl Scim {
 
     /// Sends with `client`, whose total timeout is the engine's send timeout; `secrets` has what destinations are shown
     /// for authorization.
-    pub fn new(directory: Arc<dyn ProvisioningDirectory>, client: HttpsClient, secrets: Arc<dyn Secrets>) -> Self {
-        Self { sender: Some(Arc::new(ScimSender::new(client, secrets))), ..Self::recording(directory) }
+    pub fn new(
+        directory: Arc<dyn ProvisioningDirectory>,
+        client: impl Into<Arc<HttpsClient>>,
+        secrets: Arc<dyn Secrets>,
+    ) -> Self {
+        Self { sender: Some(Arc::new(ScimSender::new(client.into(), secrets))), ..Self::recording(directory) }
     }
 
     /// For a process that records changes and sends none. If it claims a delivery anyway, it defers it for another
@@ -131,7 +154,8 @@ impl Channel for Scim {
         policy.with_least_slots_per_sender(Self::LEAST_SLOTS_PER_SENDER).with_errors(DeclaredBy::Scim.kinds())
     }
 
-    /// Returns one delivery for each destination and each account or group that the event is about.
+    /// Returns one delivery for each account or group that the event is about, and each destination that must hear of
+    /// it.
     async fn deliveries(
         &self,
         connection: &mut PgConnection,
@@ -155,20 +179,22 @@ impl Channel for Scim {
             return Ok(Vec::new());
         };
 
-        let mut destinations = destinations(connection).await?;
-        destinations.retain(|destination| only_destination.is_none_or(|id| id == destination.id));
+        let recipients = match only_destination {
+            Some(id) => Vec::from_iter(destination(connection, id).await?.map(|found| Recipient::new(found, subjects))),
+            None => find_audience(connection, &subjects).await?,
+        };
 
         let mut tables = tables_for_event(event, self.directory.tables());
         // `account_changed` reads no table, so a host can call it for an account of its own.
         if let Some(AccountChanged { account }) = event.of().copied()
             && tables == DirectoryTables::Both
-            && !destinations.is_empty()
+            && !recipients.is_empty()
             && !has_account(connection, account).await?
         {
             tables = DirectoryTables::Host;
         }
 
-        new_deliveries(connection, &destinations, &subjects, tables).await
+        new_deliveries(connection, &recipients, tables).await
     }
 
     fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
@@ -196,22 +222,15 @@ struct ScimTransport {
 #[async_trait]
 impl Transport<Effect> for ScimTransport {
     async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
-        self.send(lease, None).await
-    }
-
-    async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<Effect> {
-        self.send(lease, Some(running)).await
-    }
-}
-
-impl ScimTransport {
-    async fn send(&self, lease: &Lease, running: Option<&RunningAttempt>) -> Attempted<Effect> {
         let Some(sender) = &self.sender else { return defer_to_newer_replica().into() };
         let payload = &lease.delivery.payload;
         match serde_json::from_str::<StoredPayload>(payload) {
-            Ok(stored) => sender.attempt(&*self.directory, &self.reads, lease, running, stored, &self.settings).await,
+            Ok(stored) => sender.attempt(&*self.directory, &self.reads, lease, stored, &self.settings).await,
             Err(_) if serde_json::from_str(payload).ok() == Some(test_payload()) => {
                 sender.send_test(&self.reads, lease).await.unwrap_or_else(|outcome| outcome).into()
+            }
+            Err(_) if serde_json::from_str(payload).ok() == Some(review_payload()) => {
+                attempt_review(&*self.directory, &self.reads, lease).await.into()
             }
             Err(_) => defer_to_newer_replica().into(),
         }

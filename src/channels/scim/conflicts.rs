@@ -13,6 +13,7 @@ use postrider_actors::Outcome;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
+use super::assignment::standing::find_unseen_changes;
 use super::backlog::Pending;
 use super::body::SearchFilter;
 use super::content::{DesiredResource, Ownership};
@@ -204,7 +205,7 @@ impl Provisioner<'_> {
                 Ok(NameHolder::Vacated)
             }
             Some(owner) if self.has_pending_delivery(&[owner.id()], Pending::Any).await? => Ok(NameHolder::Busy(owner)),
-            Some(owner) if owner_by_link.is_some() => self.update_holder(owner).await,
+            Some(owner) if owner_by_link.is_some() => self.update_holder(unique, content, owner).await,
             // A deletion may have ended after the search was answered, so the name is worth another try.
             Some(_) => Ok(NameHolder::Vacated),
             None if self.can_adopt(content, &found).await? => Ok(NameHolder::Adoptable(found)),
@@ -212,21 +213,44 @@ impl Provisioner<'_> {
         }
     }
 
-    /// Brings a holder up to date that no delivery is about to.
-    async fn update_holder(&mut self, holder: Subject) -> StepResult<NameHolder> {
+    /// Brings a holder up to date that no delivery is about to. `content` needs its `unique` value.
+    async fn update_holder(
+        &mut self,
+        unique: UniqueAttribute,
+        content: &DesiredResource,
+        holder: Subject,
+    ) -> StepResult<NameHolder> {
         let state = self.read_state(holder).await?;
         if state.0.is_none() && self.may_be_in_other_tables().await? {
             return Ok(NameHolder::Other);
         }
+        // Only her own attempt notes her groups. If this one enabled her, her next leaving could be missed.
+        if self.is_assigned && self.has_unseen_change(holder).await? {
+            return Ok(NameHolder::Busy(holder));
+        }
 
+        // An excluded holder does not get its new name or address, so it gives up the old one for a placeholder.
+        let (wanted, _) = &state;
+        let needs_placeholder =
+            wanted.as_ref().is_some_and(|theirs| theirs.is_excluded && !unique.is_wanted_by_both(content, theirs));
         match Box::pin(self.reconcile(holder, state)).await {
             // The holder's own delivery has reported that access remains.
             Ok(()) | Err(GIVEN_UP) => {
+                if needs_placeholder {
+                    self.write_placeholder(unique, holder).await?;
+                }
                 self.updated_holders.push(holder);
                 Ok(NameHolder::Vacated)
             }
             Err(outcome) => Err(outcome),
         }
+    }
+
+    async fn has_unseen_change(&self, subject: Subject) -> StepResult<bool> {
+        let reading = self.reads.with_own_statements(async |connection| {
+            find_unseen_changes(connection, self.destination.id, vec![subject.id()]).await
+        });
+        Ok(!reading.await.map_err(read_error_outcome)?.is_empty())
     }
 
     /// Whether a process with another directory has served the channel. That directory's accounts look deleted here.

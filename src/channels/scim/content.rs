@@ -50,6 +50,8 @@ pub(super) struct DesiredResource {
     verified_emails: Vec<String>,
     /// Whether the host has removed the subject, so that its resource must be deleted.
     pub(super) is_removed: bool,
+    /// Whether the subject exists, but is not [assigned](super::assignment) to the destination. Only its access ends.
+    pub(super) is_excluded: bool,
     /// The remote ids of the group's members that the destination has.
     pub(super) members: RemoteIds,
     /// See [`ResolvedMembers::shared`].
@@ -94,6 +96,15 @@ impl DesiredResource {
         Self { is_removed: true, ..Self::new(subject, Map::from_iter([(ACTIVE_ATTRIBUTE.to_owned(), false.into())])) }
     }
 
+    /// A disabled user, or a group without members. The other attributes stay, because they prove a link.
+    pub(super) fn into_excluded(self) -> Self {
+        let Self { subject, mut attributes, verified_emails, .. } = self;
+        if let Subject::User(_) = subject {
+            attributes.insert(ACTIVE_ATTRIBUTE.to_owned(), false.into());
+        }
+        Self { attributes, verified_emails, is_excluded: true, ..Self::new(subject, Map::new()) }
+    }
+
     fn new(subject: Subject, mut attributes: Map<String, Value>) -> Self {
         attributes.insert("externalId".to_owned(), subject.id().to_string().into());
         Self {
@@ -102,6 +113,7 @@ impl DesiredResource {
             password: None,
             verified_emails: Vec::new(),
             is_removed: false,
+            is_excluded: false,
             members: RemoteIds::default(),
             shared_members: RemoteIds::default(),
             missing: Vec::new(),
@@ -160,6 +172,16 @@ impl DesiredResource {
         self.attributes.get(ACTIVE_ATTRIBUTE) == Some(&Value::Bool(false))
     }
 
+    /// Whether a destination that lacks the resource is in the wanted state.
+    pub(super) fn needs_no_resource(&self) -> bool {
+        self.is_disabled() || self.is_excluded
+    }
+
+    /// Whether the destination must have the wanted value of `attribute`.
+    pub(super) fn manages(&self, attribute: &str) -> bool {
+        !self.is_excluded || attribute == ACTIVE_ATTRIBUTE
+    }
+
     /// Replaces the name that users see.
     pub(super) fn with_name(mut self, name: String) -> Self {
         self.attributes.insert(self.subject.name_attribute().to_owned(), name.into());
@@ -197,7 +219,11 @@ impl DesiredResource {
 
     /// Whether the destination already has exactly this content.
     pub(super) fn is_in_sync(&self, link: &ResourceLink) -> bool {
-        link.content.0 == self.digests() && link.members == self.members && !link.is_dirty()
+        let has_attributes = match self.is_excluded {
+            true => !self.is_disabled() || self.was_attribute_sent(ACTIVE_ATTRIBUTE, link),
+            false => link.content.0 == self.digests(),
+        };
+        has_attributes && link.members == self.members && !link.is_dirty()
     }
 
     /// Whether an attempt would have something to do. A member whom the destination lacks gets the group on arrival, if

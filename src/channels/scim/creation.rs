@@ -16,10 +16,12 @@ use super::links::{ResourceLink, has_links};
 use super::open_link::LEASE_LOST;
 use super::peer::{FoundResource, SearchError, is_unconfirmed_404};
 use super::provision::{Clock, Provisioner, StepResult, read_error_outcome};
+use super::remaining_access::errors_before_reading;
 use super::response::ScimResponse;
 use super::subject::Subject;
 use crate::identity::directory::ids::DestinationId;
 use crate::model::error_kinds::{WAITING_FOR_EVIDENCE, WAITING_FOR_NAME};
+use crate::queue::sql::attempt_field;
 
 /// Notes that a read has missed the resource of `subject`. It may only have been too new for that read.
 pub(super) async fn note_possible_creation(
@@ -34,11 +36,28 @@ pub(super) async fn note_possible_creation(
     note.bind(destination).bind(subject.id()).execute(connection).await.map(drop)
 }
 
+/// Whether an unfinished delivery about `subject` has had an attempt that got as far as a request.
+pub(super) async fn has_reached_destination(
+    connection: &mut PgConnection,
+    destination: DestinationId,
+    subject: Subject,
+) -> Result<bool, sqlx::Error> {
+    let read = sqlx::query_scalar(concat!(
+        "select exists (select from postrider.deliveries d, unnest(d.history) as h (entry)
+                         where d.channel = 'scim' and d.owner = $1 and d.subject = $2 and d.status in ('pending', 'failed')
+                           and ",
+        attempt_field!("h.entry", error),
+        " <> all ($3))"
+    ));
+    let read = read.bind(destination.to_string()).bind(subject.id().to_string()).bind(errors_before_reading());
+    read.persistent(false).fetch_one(connection).await
+}
+
 impl Provisioner<'_> {
     /// Returns the index of the new link. A subject without access needs no resource, and gets none: at some
     /// destinations, a creation invites the person whatever `active` says.
     pub(super) async fn find_or_create(&mut self, desired: &DesiredResource) -> StepResult<Option<usize>> {
-        if desired.is_disabled() {
+        if desired.needs_no_resource() {
             return self.find_to_revoke(desired).await;
         }
 
@@ -91,7 +110,7 @@ impl Provisioner<'_> {
         };
         // Without an id, the resource could be neither changed nor deleted, and a retry could create it twice.
         let id = id.ok_or(Outcome::failed(Reason::Protocol))?;
-        Ok(self.open_new_link(Known::created(id, response.etag(), desired, self.clock.now())))
+        Ok(self.open_new_link(Known::created(id, response.etag(), desired, self.clock.now()), desired))
     }
 
     /// Notes the POST and sends it. Also returns the time of an earlier one without an answer.
@@ -139,7 +158,7 @@ impl Provisioner<'_> {
               returning c.sent_at)
              select extract(epoch from now())::bigint, (select extract(epoch from noted.sent_at)::bigint from noted)",
         );
-        let read = read.bind(self.destination.id).bind(desired.subject.id()).bind(desired.is_disabled());
+        let read = read.bind(self.destination.id).bind(desired.subject.id()).bind(desired.needs_no_resource());
         let reading = self.reads.with_own_statements(async |connection| read.fetch_one(connection).await);
         let (now, sent_at): (i64, Option<i64>) = reading.await.map_err(read_error_outcome)?;
         self.clock = Clock::at(now);
@@ -195,7 +214,7 @@ impl Provisioner<'_> {
     }
 
     /// No table has the host's id of a removed subject any longer, so the delivery carries it.
-    fn external_id<'a>(&'a self, desired: &'a DesiredResource) -> &'a str {
+    pub(super) fn external_id<'a>(&'a self, desired: &'a DesiredResource) -> &'a str {
         let is_meant = desired.is_removed && self.visited.first() == Some(&desired.subject);
         self.removed_external_id.as_deref().filter(|_| is_meant).unwrap_or(desired.external_id())
     }
@@ -203,6 +222,10 @@ impl Provisioner<'_> {
     /// Links the resource of a disabled user or a removed subject, if the destination has one.
     async fn find_to_revoke(&mut self, desired: &DesiredResource) -> StepResult<Option<usize>> {
         let last_post = self.read_last_post(desired).await?;
+        if last_post.is_none() && !self.may_search_for(desired).await? {
+            return Ok(None);
+        }
+
         let wait = Duration::from_secs(self.lag_left(last_post));
         if let Some(found) = self.search_everywhere(desired, last_post.is_some()).await? {
             return self.adopt(desired, found).await.map(Some);
@@ -215,6 +238,26 @@ impl Provisioner<'_> {
             self.reset_last_post(desired.subject, None).await?;
         }
         Ok(None)
+    }
+
+    /// A search tells the destination of its subject. So it is made only for a subject that the destination may get.
+    async fn may_search_for(&self, desired: &DesiredResource) -> StepResult<bool> {
+        // A host's directory returns `None` for a stranger too.
+        let can_have_strangers = self.is_assigned || !self.directory.is_reference_directory();
+        let may_be_stranger = desired.is_excluded || (desired.is_removed && can_have_strangers);
+        if !may_be_stranger {
+            return Ok(true);
+        }
+        if self.is_assigned && matches!(desired.subject, Subject::Group(_)) {
+            return Ok(false);
+        }
+
+        // An error of the destination shows that a request has named the subject already. It also stands for the POST
+        // of a replica of 0.11.0, which notes none. A crash does not count, because each would then tell of strangers.
+        let reading = self.reads.with_own_statements(async |connection| {
+            has_reached_destination(connection, self.destination.id, desired.subject).await
+        });
+        reading.await.map_err(read_error_outcome)
     }
 
     async fn search_everywhere(
@@ -261,6 +304,6 @@ impl Provisioner<'_> {
             // A group that was found by its name has shown no members but ours.
             None => link.dirty.members = desired.members.clone(),
         }
-        Ok(self.open_new_link(Known::new(&link, desired, self.clock.now())))
+        Ok(self.open_new_link(Known::adopted(&link, desired, self.clock.now()), desired))
     }
 }

@@ -2,6 +2,7 @@
 
 use sqlx::PgConnection;
 
+use super::subject::Subject;
 use crate::identity::directory::ids::DestinationId;
 use crate::keys::secrets::SecretRef;
 use crate::outbound::{AddressPolicy, Destination, DestinationError};
@@ -23,6 +24,19 @@ pub struct ScimDestination {
     pub is_paused: bool,
     /// Whether it declares PATCH, or the operator's method is that. If `None`, the next change asks it first.
     pub patches: Option<bool>,
+}
+
+/// A destination, and the subjects that get a delivery to it.
+pub(super) struct Recipient {
+    pub(super) id: DestinationId,
+    pub(super) base_url: String,
+    pub(super) subjects: Vec<Subject>,
+}
+
+impl Recipient {
+    pub(super) fn new(ScimDestination { id, base_url, .. }: ScimDestination, subjects: Vec<Subject>) -> Self {
+        Self { id, base_url, subjects }
+    }
 }
 
 /// A destination to add.
@@ -101,7 +115,7 @@ macro_rules! select_destinations_sql {
     () => {
         "select d.id, d.name, d.base_url, d.secret,
                 (select h.kind = 'operator' from postrider.delivery_holds h where h.channel = 'scim' and h.owner = d.id::text) is true,
-                d.patches, d.method
+                d.patches, d.method, d.is_assigned
            from postrider_identity.scim_destinations d"
     };
 }
@@ -125,8 +139,7 @@ impl ScimDestination {
 /// Hosts call [`receivers::add`](crate::receivers::add()) instead.
 ///
 /// # Errors
-/// See [`DestinationRefused`]. It also fails if a transaction that changes accounts stays open for more than 5 s.
-#[doc(hidden)]
+/// See `DestinationRefused`. It also fails if a transaction that changes accounts stays open for more than 5 s.
 pub async fn add_destination(
     connection: &mut PgConnection,
     destination: &NewDestination<'_>,
@@ -138,10 +151,7 @@ pub async fn add_destination(
     }
     let id = DestinationId::generate();
     let mut transaction = sqlx::Connection::begin(connection).await?;
-    // Wait for transactions that recorded changes without this destination. A later synchronisation then finds those
-    // changes.
-    let lock = lock_tables_sql(&["postrider_identity.scim_destinations"]);
-    sqlx::raw_sql(sqlx::AssertSqlSafe(lock)).execute(&mut *transaction).await?;
+    lock_destinations(&mut transaction).await?;
     sqlx::query(
         "insert into postrider_identity.scim_destinations (id, name, base_url, secret) values ($1, $2, $3, $4)",
     )
@@ -153,6 +163,40 @@ pub async fn add_destination(
     .await?;
     transaction.commit().await?;
     Ok(id)
+}
+
+/// Waits for the transactions that have chosen the destinations of a change, and keeps further ones waiting until the
+/// commit. A later synchronisation then finds each change that was recorded without this one.
+pub(super) async fn lock_destinations(transaction: &mut PgConnection) -> Result<(), sqlx::Error> {
+    let lock = lock_tables_sql(&["postrider_identity.scim_destinations"]);
+    sqlx::raw_sql(sqlx::AssertSqlSafe(lock)).execute(transaction).await.map(drop)
+}
+
+/// The destinations that must hear of a change of `subjects`, the oldest first, each with its subjects in their order.
+pub(super) async fn find_audience(
+    connection: &mut PgConnection,
+    subjects: &[Subject],
+) -> Result<Vec<Recipient>, sqlx::Error> {
+    let find = statement::query_as(
+        "select d.id, d.base_url, told.places
+           from (select t.id, pg_catalog.array_agg(s.place - 1 order by s.place) as places
+                   from pg_catalog.unnest($1::uuid[]) with ordinality as s (id, place),
+                        pg_catalog.unnest(postrider_identity.scim_destinations_of(s.id)) as t (id)
+                  group by t.id) told
+          -- Planner hint: `offset 0` makes this a look-up for each destination.
+          cross join lateral (select d.id, d.base_url from postrider_identity.scim_destinations d
+                               where d.id = told.id offset 0) d
+          order by d.id",
+    );
+    let ids = Vec::from_iter(subjects.iter().map(|subject| subject.id()));
+    let found: Vec<(DestinationId, String, Vec<i64>)> = find.bind(ids).fetch_all(connection).await?;
+
+    let to_recipient = |(id, base_url, mut places): (DestinationId, String, Vec<i64>)| {
+        places.dedup();
+        let subjects = places.into_iter().filter_map(|place| subjects.get(usize::try_from(place).ok()?).copied());
+        Recipient { id, base_url, subjects: subjects.collect() }
+    };
+    Ok(found.into_iter().map(to_recipient).collect())
 }
 
 /// All destinations, the oldest first.
@@ -203,7 +247,6 @@ pub async fn change_method(connection: &mut PgConnection, id: DestinationId) -> 
 ///
 /// # Errors
 /// The database.
-#[doc(hidden)]
 pub async fn set_change_method(
     connection: &mut PgConnection,
     id: DestinationId,

@@ -4,7 +4,7 @@
 //! An attempt writes its whole link, so it would overwrite a correction that was made meanwhile. Others
 //! therefore only append marks, and an attempt removes as many as it has read. A mark does not say what is right. The
 //! attempt reads that from the host, so an outdated mark costs a request and does no harm. A mark outlasts a delivery
-//! that is cancelled, expires or is sent by an older release, and the next synchronisation finds it.
+//! that is cancelled or expires, and the next synchronisation finds it.
 //!
 //! Statements that lock several links lock those of users first, and each kind in the order of its subjects.
 

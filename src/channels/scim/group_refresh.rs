@@ -7,7 +7,7 @@ use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::content::ACTIVE_ATTRIBUTE;
-use super::destinations::destination;
+use super::destinations::{Recipient, destination};
 use super::dirty::{groups_with_dirty_member, mark_dirty};
 use super::known::Known;
 use super::links::subjects_by_remote_id;
@@ -106,7 +106,7 @@ pub(super) async fn refresh_groups(
 
 /// Records a [`SynchronisationRequested`] event for the `subjects` that have no delivery which is due soon, in the
 /// same way as a [`Recorder`](crate::host::recorder::Recorder).
-async fn record_sync_deliveries(
+pub(super) async fn record_sync_deliveries(
     connection: &mut PgConnection,
     id: DestinationId,
     mut subjects: Vec<Subject>,
@@ -141,8 +141,8 @@ async fn record_sync_deliveries(
     let event = SynchronisationRequested { destination: id, subjects };
     let payload = to_storable_json("event", &event).map_err(|error| to_sqlx_error(error.into()))?;
     let channel = names::parse_channel_name(names::SCIM);
-    let deliveries =
-        new_deliveries(connection, &[destination], &event.subjects, tables).await.map_err(to_sqlx_error)?;
+    let recipient = Recipient::new(destination, event.subjects);
+    let deliveries = new_deliveries(connection, &[recipient], tables).await.map_err(to_sqlx_error)?;
     let deliveries: Vec<_> = deliveries.into_iter().map(|delivery| (channel.clone(), delivery)).collect();
     let new_event = NewEvent { kind: SynchronisationRequested::KIND, payload: &payload };
     insert(connection, Uuid::now_v7(), Some(&new_event), &deliveries).await.map(drop)

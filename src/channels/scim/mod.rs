@@ -1,21 +1,27 @@
 //! Provisioning: keeps copies of the host's accounts and groups in other systems up to date by SCIM 2.0 (RFC 7643, RFC
 //! 7644).
 //!
+//! A host needs this module only for SCIM: to register [`Destinations`], to [`synchronise()`] one, or to build [`Scim`]
+//! on its own tables. For the reference domain, [`Postrider::builder`] builds the channel.
+//!
 //! A *destination* is a SCIM service provider. Each change of an account or a group is recorded as one delivery to each
-//! destination, in the channel [`Scim`], and is in order with the others about the same subject. The delivery names
-//! only its [`Subject`]; the sender reads the current state when it sends. A *link* remembers the state of a subject at
-//! a destination. It also knows which parts are unknown. So a request contains only what is different or unknown, and
-//! there is no request if nothing is. A [comparison](Scim::compare) reads the destination, and marks the wrong links
-//! dirty.
+//! destination that gets it, in the channel [`Scim`], and is in order with the others about the same subject. The
+//! delivery names only its [`Subject`]; the sender reads the current state when it sends. A *link* remembers the state
+//! of a subject at a destination. It also knows which parts are unknown. So a request contains only what is different
+//! or unknown, and there is no request if nothing is. A [comparison](Scim::compare) reads the destination, and marks
+//! the wrong links dirty.
 //!
 //! Accounts and groups belong to the host: see
 //! [`ProvisioningDirectory`](crate::identity::directory::ProvisioningDirectory).
+//!
+#![doc = embed_link!("Postrider::builder")]
 
 /// The examples of the manual are compiled with the documentation's tests.
 #[cfg(doctest)]
 #[doc = include_str!("../../../docs/scim.md")]
 struct Guide;
 
+pub(crate) mod assignment;
 mod attempt;
 mod attempt_start;
 mod authorization;
@@ -23,12 +29,13 @@ mod backlog;
 mod body;
 mod channel;
 mod comparison;
-mod compat;
 mod conflicts;
 mod content;
 mod creation;
-mod destinations;
+pub(crate) mod destinations;
 mod dirty;
+pub(crate) mod done;
+pub(crate) mod ended_access;
 mod failed_revocations;
 mod flat_attributes;
 mod group_refresh;
@@ -63,12 +70,7 @@ mod writing;
 
 pub use self::channel::{Scim, ScimPayload};
 pub use self::comparison::{Action, CompareError, Comparison, ComparisonProgress, Difference, Gap, Repaired};
-pub use self::compat::{pause_destination, remove_destination};
-pub use self::destinations::{
-    ChangeMethod, ScimDestination, add_destination, change_method, destination, destinations, set_change_method,
-};
-#[doc(hidden)]
-pub use self::destinations::{DestinationRefused, NewDestination};
+pub use self::destinations::{ChangeMethod, ScimDestination, change_method, destination, destinations};
 pub use self::receivers::{DestinationDetails, DestinationSettings, Destinations};
 pub use self::subject::Subject;
 pub use self::synchronise::{SynchroniseError, Synchronised, resend, synchronise};
@@ -79,8 +81,17 @@ pub(crate) use self::authorization::OAuthClients;
 pub(crate) use self::synchronise::SynchronisationRequested;
 
 /// If row security hid rows of these, an account would be deleted at the destination, or a member removed.
-const REQUIRED_TABLES: &[&str] =
-    &["accounts", "email_addresses", "group_members", "groups", "scim_creations", "scim_destinations", "scim_links"];
+const REQUIRED_TABLES: &[&str] = &[
+    "accounts",
+    "email_addresses",
+    "group_members",
+    "groups",
+    "scim_assignments",
+    "scim_creations",
+    "scim_destinations",
+    "scim_links",
+    "scim_seen_members",
+];
 
 async fn check_row_security(connection: &mut sqlx::PgConnection) -> Result<(), sqlx::Error> {
     use crate::queue::row_security::{RowAccess, check_hidden_rows};

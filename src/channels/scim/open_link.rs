@@ -1,11 +1,15 @@
 //! Stores the links that an attempt has opened: before each request that makes something unknown, and at its end.
 
 use postrider_actors::{Lease, Outcome, QueueError, Reason};
+use serde_json::Value;
 use sqlx::PgConnection;
+use uuid::Uuid;
 
 use super::content::{ACTIVE_ATTRIBUTE, DesiredResource};
 use super::destinations::ChangeMethod;
 use super::dirty::{MembershipDoubt, mark_memberships_dirty};
+use super::done::to_note;
+use super::ended_access::Witness;
 use super::group_refresh::{FollowUp, refresh_groups};
 use super::known::Known;
 use super::links::{ResourceLink, delete_link};
@@ -14,7 +18,7 @@ use super::request::{Purpose, Request};
 use super::shared_ids::unlink_others;
 use super::subject::Subject;
 use crate::identity::directory::ids::DestinationId;
-use crate::queue::Effect;
+use crate::queue::{Effect, add_note, add_note_sql};
 
 /// Ends an attempt that cannot note its request, because the delivery or the link is no longer its own.
 pub(super) const LEASE_LOST: Outcome = Outcome::retry(Reason::Database);
@@ -34,6 +38,32 @@ pub(super) struct OpenLink {
     was_enabled: bool,
     pub(super) may_restore_members: bool,
     was_written: bool,
+    /// The host's id of the subject.
+    external_id: String,
+}
+
+impl OpenLink {
+    /// The note about this link for the delivery of `lease`. The holder of a name is not that delivery's subject.
+    fn to_note(&self, lease: &Lease) -> Option<Value> {
+        let is_own = lease.delivery.subject.as_deref().map(Uuid::try_parse) == Some(Ok(self.known.subject().id()));
+        to_note(self.known.done()).filter(|_| is_own)
+    }
+
+    /// Call this before the link is stored or deleted.
+    async fn store_ended_access(
+        &mut self,
+        connection: &mut PgConnection,
+        lease: &Lease,
+        has_own_tables: bool,
+    ) -> Result<(), sqlx::Error> {
+        let witness = Witness { lease, subject: self.known.subject(), external_id: &self.external_id, has_own_tables };
+        for ended in self.known.ended() {
+            witness.store(connection, ended).await?;
+        }
+        // After an error they stay, because the link may still be stored at the attempt's end.
+        self.known.clear_ended();
+        Ok(())
+    }
 }
 
 impl Provisioner<'_> {
@@ -67,12 +97,13 @@ impl Provisioner<'_> {
             was_enabled: link.was_sent(ACTIVE_ATTRIBUTE, true) && !is_active_in_doubt && link.keeps_access.is_empty(),
             may_restore_members: link.dirty.members.without(&link.keeps_access).is_empty(),
             was_written: false,
+            external_id: self.external_id(desired).to_owned(),
             known,
         });
         Ok(self.links.len() - 1)
     }
 
-    pub(super) fn open_new_link(&mut self, known: Known) -> usize {
+    pub(super) fn open_new_link(&mut self, known: Known, desired: &DesiredResource) -> usize {
         self.follow_up.has_arrived |= !known.is_group();
         self.links.push(OpenLink {
             known,
@@ -81,6 +112,7 @@ impl Provisioner<'_> {
             was_enabled: true,
             may_restore_members: true,
             was_written: false,
+            external_id: self.external_id(desired).to_owned(),
         });
         self.links.len() - 1
     }
@@ -97,7 +129,12 @@ impl Provisioner<'_> {
             link.dirty.members = link.dirty.members.union(&joiners.iter().take(JOINERS_PER_STORE).collect());
         }
 
-        let mut store = Store { lease: self.lease, destination: self.destination.id, follow_up: &mut self.follow_up };
+        let mut store = Store {
+            lease: self.lease,
+            destination: self.destination.id,
+            has_own_tables: self.directory.reads_reference_tables(),
+            follow_up: &mut self.follow_up,
+        };
         let storing =
             self.reads.with_own_statements(async |connection| store.write(connection, open, link, false).await);
         if storing.await.map_err(read_error_outcome)? { Ok(()) } else { Err(LEASE_LOST) }
@@ -105,13 +142,19 @@ impl Provisioner<'_> {
 
     /// Deletes the link if its resource is gone, and returns whether it is.
     pub(super) async fn close_if_gone(&mut self, change: &Change<'_>) -> StepResult<bool> {
-        let known = &self.links[change.link].known;
-        if !known.is_gone() {
+        let open = &mut self.links[change.link];
+        if !open.known.is_gone() {
             return Ok(false);
         }
 
-        let (destination, subject, id) = (self.destination.id, known.subject(), known.remote_id());
+        let destination = self.destination.id;
         let closing = self.reads.with_own_statements(async |connection| {
+            open.store_ended_access(connection, self.lease, self.directory.reads_reference_tables()).await?;
+            if let Some(note) = open.to_note(self.lease) {
+                add_note(connection, self.lease, "did", note).await?;
+            }
+            let (subject, id) = (open.known.subject(), open.known.remote_id());
+
             // This comes first, because nothing tells afterwards that the user has lost her groups.
             let doubt = if change.desired.is_removed { MembershipDoubt::Deleted } else { MembershipDoubt::Lost };
             if let Subject::User(account) = subject {
@@ -135,7 +178,8 @@ impl Provisioner<'_> {
         let declared = declared.filter(|patches| destination.patches != Some(*patches));
 
         let storing = self.reads.with_own_statements(async |connection| {
-            let mut store = Store { lease, destination: destination.id, follow_up };
+            let has_own_tables = directory.reads_reference_tables();
+            let mut store = Store { lease, destination: destination.id, has_own_tables, follow_up };
             for open in links.iter_mut().filter(|open| !open.known.is_gone()) {
                 let link = open.known.to_link();
                 if open.attribute_marks > 0 || open.stored.as_ref().is_none_or(|stored| !stored.has_same_state(&link)) {
@@ -173,6 +217,7 @@ fn has_same_doubts(stored: &ResourceLink, link: &ResourceLink) -> bool {
 struct Store<'a> {
     lease: &'a Lease,
     destination: DestinationId,
+    has_own_tables: bool,
     follow_up: &'a mut FollowUp,
 }
 
@@ -194,6 +239,7 @@ impl Store<'_> {
             open.was_enabled = true;
         }
 
+        open.store_ended_access(connection, self.lease, self.has_own_tables).await?;
         let (may_go_on, is_shared) = self.upsert(connection, open, &link, is_last).await?;
         if is_shared && unlink_others(connection, destination, subject, id, &[subject], Some(self.lease)).await? {
             self.follow_up.reassigned.extend(matches!(subject, Subject::User(_)).then(|| id.to_owned()));
@@ -207,7 +253,7 @@ impl Store<'_> {
     /// Returns whether the attempt may go on, and whether a new link has the id of another.
     ///
     /// Only a new link is inserted. Another may have been deleted during the attempt, because its id is someone else's
-    /// now, and must not come back.
+    /// now, and must not come back. The lock on it shows a deletion that commits during the statement.
     async fn upsert(
         &self,
         connection: &mut PgConnection,
@@ -218,8 +264,11 @@ impl Store<'_> {
         // `$9` has the members to add, and `$10` those to remove, so a large group is rewritten only if it has changed.
         // `$16` and `$17` count the handled marks. Marks that were added during the attempt come after those, and stay.
         // So does their note that a read may still show the member.
-        let upsert = sqlx::query_as(
-            "with stored as (
+        let upsert = sqlx::query_as(concat!(
+            "with noted as (",
+            add_note_sql!("'did'", "$20::jsonb"),
+            "),
+             stored as (
                  insert into postrider_identity.scim_links as l
                         (destination_id, subject, kind, remote_id, etag, content, members, missing, unread_members,
                          doubted_members, keeps_access, revocation)
@@ -228,7 +277,7 @@ impl Store<'_> {
                    from postrider_identity.scim_destinations d
                   where d.id = $3
                     and ($18 or (select known.remote_id from postrider_identity.scim_links known
-                                  where known.destination_id = $3 and known.subject = $4) = $6)
+                                  where known.destination_id = $3 and known.subject = $4 for no key update) = $6)
                     and (select held.claim_token from postrider.deliveries held where held.id = $1) = $2
                     and case when $19 then pg_catalog.set_config('synchronous_commit', 'off', true) = 'off' else true end
                      on conflict (destination_id, subject) do update
@@ -258,8 +307,8 @@ impl Store<'_> {
              select exists (select from stored) or not exists (select from postrider.deliveries held where held.id = $1),
                     $18 and exists (select from postrider_identity.scim_links other
                                      where other.destination_id = (select $3) and other.remote_id = $6
-                                       and other.kind = $5 and other.subject <> $4)",
-        );
+                                       and other.kind = $5 and other.subject <> $4)"
+        ));
 
         let subject = open.known.subject();
         let stored_members = open.stored.as_ref().map(|stored| stored.members.clone()).unwrap_or_default();
@@ -284,6 +333,7 @@ impl Store<'_> {
             .bind(i32::try_from(if is_last { open.attribute_marks } else { 0 }).unwrap_or_default())
             .bind(open.stored.is_none())
             .bind(is_last)
+            .bind(open.to_note(self.lease))
             .fetch_one(connection)
             .await
     }

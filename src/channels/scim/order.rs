@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use serde::{Deserialize, Serialize};
 use sqlx::PgConnection;
 
-use super::destinations::ScimDestination;
+use super::destinations::{Recipient, ScimDestination};
 use super::subject::Subject;
 use crate::channels::origin::with_directory_mark;
 use crate::model::delivery::NewDelivery;
@@ -32,16 +32,15 @@ pub(crate) struct StoredPayload {
     pub(super) external_id: Option<String>,
 }
 
-/// Creates the deliveries about `subjects` to `destinations`.
-pub(crate) async fn new_deliveries(
+/// Creates a delivery for each subject of each recipient.
+pub(super) async fn new_deliveries(
     connection: &mut PgConnection,
-    destinations: &[ScimDestination],
-    subjects: &[Subject],
+    recipients: &[Recipient],
     tables: DirectoryTables,
 ) -> Result<Vec<NewDelivery>, RecordError> {
-    let shared = find_legacy_key_subjects(connection, destinations, subjects).await?;
-    let mut deliveries = Vec::with_capacity(destinations.len() * subjects.len());
-    for ScimDestination { id, base_url, .. } in destinations {
+    let shared = find_legacy_key_subjects(connection, recipients).await?;
+    let mut deliveries = Vec::new();
+    for Recipient { id, base_url, subjects } in recipients {
         let owner = id.to_string();
         for subject in subjects {
             let about = subject.id().to_string();
@@ -60,7 +59,7 @@ pub(super) async fn find_ordering_key(
     subject: Subject,
 ) -> Result<String, sqlx::Error> {
     let owner = destination.id.to_string();
-    let shared = find_legacy_key_subjects(connection, &[destination], &[subject]).await?;
+    let shared = find_legacy_key_subjects(connection, &[Recipient::new(destination, vec![subject])]).await?;
     Ok(ordering_key(&owner, &subject.id().to_string(), &shared))
 }
 
@@ -76,10 +75,9 @@ fn ordering_key(owner: &str, subject: &str, shared: &HashSet<(String, String)>) 
 /// other transaction adds to the key or finds it empty meanwhile. Once the key is empty, nothing is locked.
 async fn find_legacy_key_subjects(
     connection: &mut PgConnection,
-    destinations: &[ScimDestination],
-    subjects: &[Subject],
+    recipients: &[Recipient],
 ) -> Result<HashSet<(String, String)>, sqlx::Error> {
-    let destination_ids: Vec<String> = destinations.iter().map(|destination| destination.id.to_string()).collect();
+    let destination_ids: Vec<String> = recipients.iter().map(|recipient| recipient.id.to_string()).collect();
     let legacy_keys: Vec<String> = statement::query_scalar(
         "select o.ordering_key
            from postrider.delivery_orderings o
@@ -95,7 +93,8 @@ async fn find_legacy_key_subjects(
         return Ok(HashSet::new());
     }
 
-    let subjects: Vec<String> = subjects.iter().map(|subject| subject.id().to_string()).collect();
+    let subjects = recipients.iter().flat_map(|recipient| &recipient.subjects);
+    let subjects: Vec<String> = subjects.map(|subject| subject.id().to_string()).collect();
     let shared: Vec<(String, String)> = statement::query_as(
         "select distinct d.owner, d.subject
            from postrider.deliveries d

@@ -1,5 +1,8 @@
-//! Finds the deliveries that need another directory than this process has. The wrong one would delete an account at its
-//! destination. [`origin`](crate::channels::origin) has the rule that all channels share.
+//! Finds the deliveries that need another directory than this process has.
+//!
+//! `postrider serve` reads the reference tables, and a host on the same queue may read its own. To each of them, the
+//! other's accounts look deleted, so the wrong one would delete an account at its destination.
+//! [`origin`](crate::channels::origin) has the marks that all channels share.
 
 use postrider_actors::Lease;
 use sqlx::PgConnection;
@@ -27,16 +30,35 @@ pub(super) async fn needs_other_tables(
     is_wanted: bool,
 ) -> Result<bool, sqlx::Error> {
     if directory.reads_reference_tables() {
-        // Only the host can look into both tables.
-        if !is_wanted && reads.is_served_by_host(&lease.delivery.channel) {
-            return Ok(true);
-        }
-        return Ok(Origin::read(connection, lease).await?.needs_host(is_wanted));
+        return needs_host_tables(connection, reads, lease, is_wanted).await;
     }
-    if is_wanted {
-        return Ok(false);
-    }
+    // A host's directory may send every subject that it has.
+    Ok(!is_wanted && needs_reference_tables(connection, directory, lease, destination, subject).await?)
+}
 
+/// Whether a process with the reference tables must leave the delivery to a host with its own.
+async fn needs_host_tables(
+    connection: &mut PgConnection,
+    reads: &Reads,
+    lease: &Lease,
+    is_in_reference: bool,
+) -> Result<bool, sqlx::Error> {
+    // Only the host can look into both tables.
+    if !is_in_reference && reads.is_served_by_host(&lease.delivery.channel) {
+        return Ok(true);
+    }
+    Ok(Origin::read(connection, lease).await?.needs_host(is_in_reference))
+}
+
+/// Whether a subject that the host's `directory` does not want is in the reference tables instead. If it is not, the
+/// host may delete it at the destination.
+async fn needs_reference_tables(
+    connection: &mut PgConnection,
+    directory: &dyn ProvisioningDirectory,
+    lease: &Lease,
+    destination: DestinationId,
+    subject: Subject,
+) -> Result<bool, sqlx::Error> {
     let is_in_reference = match subject {
         Subject::User(account) => {
             needs_other_directory(connection, lease, DirectoryTables::Host, move |connection| {

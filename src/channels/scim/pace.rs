@@ -59,7 +59,8 @@ impl RequestPacer {
             _ if reason == TokenError::Refused.reason() => 0,
             _ if reason == TokenError::Unavailable.reason() => MAX_TOKEN_RETRIES,
             Reason::Code(status) if status.get() == 501 => 0,
-            Reason::Code(status) if status.get() == 429 || not_before.is_some() => MAX_RATE_LIMITED_RETRIES,
+            Reason::Code(status) if status.get() == 429 => MAX_RATE_LIMITED_RETRIES,
+            Reason::Code(_) | Reason::Declared(_) if not_before.is_some() => MAX_RATE_LIMITED_RETRIES,
             _ => MAX_RETRIES,
         };
         let wait = not_before.unwrap_or_default().max(INITIAL_RETRY_DELAY * 2_u32.pow(retries));

@@ -46,6 +46,8 @@ pub(crate) struct AttemptSettings {
 pub(super) struct StartingPoint {
     pub(super) destination: ScimDestination,
     pub(super) method: ChangeMethod,
+    /// Whether the destination gets only its [assigned](super::assignment) groups.
+    pub(super) is_assigned: bool,
     /// The subject's wanted state and its link, so that they are read only once.
     pub(super) state: DesiredAndLink,
 }
@@ -59,6 +61,7 @@ pub(super) struct Provisioner<'a> {
     pub(super) peer: ScimPeer<'a>,
     pub(super) destination: ScimDestination,
     pub(super) method: ChangeMethod,
+    pub(super) is_assigned: bool,
     /// See [`DestinationQuirks::declared_patch`].
     pub(super) declared_patch: Option<Option<bool>>,
     pub(super) clock: Clock,
@@ -114,7 +117,7 @@ impl<'a> Provisioner<'a> {
         peer: ScimPeer<'a>,
         lease: &'a Lease,
         settings: &'a AttemptSettings,
-        (destination, method): (ScimDestination, ChangeMethod),
+        (destination, method, is_assigned): (ScimDestination, ChangeMethod, bool),
         removed_external_id: Option<String>,
     ) -> Self {
         let declared_patch = match destination.patches {
@@ -132,6 +135,7 @@ impl<'a> Provisioner<'a> {
             peer,
             destination,
             method,
+            is_assigned,
             declared_patch,
             clock: Clock::at(0),
             removed_external_id,
@@ -193,7 +197,7 @@ impl<'a> Provisioner<'a> {
         self.converge(&mut change).await?;
 
         // An old search has found a deleted resource, or the destination does not know its new one everywhere yet.
-        let is_lost = self.close_if_gone(&change).await? && !desired.is_disabled();
+        let is_lost = self.close_if_gone(&change).await? && !desired.needs_no_resource();
         if is_lost { Err(Outcome::retry(Reason::NoTarget)) } else { Ok(()) }
     }
 

@@ -210,7 +210,8 @@ impl Provisioner<'_> {
         };
 
         if is_leaver && state == UserState::Gone {
-            self.known(change).forget_members(&[id.as_str()].into_iter().collect());
+            let is_read_back = true;
+            self.known(change).confirm_leavers(&[id.as_str()].into_iter().collect(), is_read_back);
             self.has_progressed = true;
         }
         change.tried.users.insert(id, state);

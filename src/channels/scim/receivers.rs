@@ -9,7 +9,10 @@ use serde::Serialize;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use super::{ChangeMethod, DestinationRefused, NewDestination, Scim, add_destination, change_method, destinations};
+use super::assignment::change::{Assignment, update_compatibility};
+use super::assignment::{is_assigned, read_groups};
+use super::destinations::{DestinationRefused, NewDestination, add_destination, set_change_method};
+use super::{ChangeMethod, Scim, change_method, destinations};
 use crate::host::channel::Channels;
 use crate::host::recorder::Recorder;
 use crate::identity::{DestinationId, ReferenceDirectory};
@@ -18,7 +21,7 @@ use crate::model::event::Event;
 use crate::model::names;
 use crate::outbound::AddressPolicy;
 use crate::queue::owner_state;
-use crate::receivers::{Receiver, ReceiverError, ReceiverKind, Receivers};
+use crate::receivers::{AccessChange, Receiver, ReceiverError, ReceiverKind, Receivers};
 
 /// The SCIM destinations. The test message reads one user and writes nothing.
 ///
@@ -36,6 +39,14 @@ pub struct DestinationSettings {
     pub authorization: Option<SecretRef>,
     /// The method that changes accounts and groups.
     pub method: Option<ChangeMethod>,
+    /// Assigns these groups, by the ids that `put_group` has got, in place of the present ones. The destination then
+    /// gets only them and their members. Other users whom it has are disabled there, and other groups are emptied.
+    pub groups: Option<Vec<String>>,
+    /// Ends the assignment, so that the destination gets every account and group.
+    pub everyone: bool,
+    /// The most people that a change of the groups may add and disable. Take it from
+    /// [`ReceiverError::Unconfirmed`], once someone has agreed to those numbers.
+    pub confirmed: AccessChange,
 }
 
 /// A destination with its settings and its unfinished deliveries.
@@ -51,6 +62,9 @@ pub struct DestinationDetails {
     patches: Option<bool>,
     /// `auto`, `patch` or `put`.
     pub method: &'static str,
+    /// The ids of its assigned groups. `None` if it gets everyone, and empty if all were removed, so that it gets
+    /// nobody.
+    pub groups: Option<Vec<String>>,
     /// How many deliveries are pending or failed.
     pub unfinished: i64,
     /// How many of them have failed.
@@ -99,7 +113,10 @@ impl Receivers for Destinations {
 impl ReceiverKind for Destinations {
     const NOUN: &'static str = "destination";
     const RECORDED: Option<&'static str> = Some(
-        "select pg_catalog.jsonb_build_object('url', d.base_url, 'name', d.name, 'authorization', d.secret, 'method', d.method),
+        "select pg_catalog.jsonb_build_object('url', d.base_url, 'name', d.name, 'authorization', d.secret, 'method', d.method,
+                    'is_assigned', nullif(d.is_assigned, false),
+                    'groups', (select pg_catalog.jsonb_agg(a.group_external_id order by a.group_external_id)
+                                 from postrider_identity.scim_assignments a where a.destination_id = d.id)),
                 '{}'::jsonb
            from postrider_identity.scim_destinations d where d.id = $1::uuid for no key update",
     );
@@ -121,11 +138,16 @@ impl ReceiverKind for Destinations {
             base_url: url.ok_or(ReceiverError::Missing("url"))?,
             secret: settings.authorization.as_ref().ok_or(ReceiverError::Missing("authorization"))?,
         };
+        let assignment = Assignment::prepare(connection, settings).await?;
+
         let id = add_destination(connection, &destination, policy).await.map_err(|error| match error {
             DestinationRefused::Database(error) => error.into(),
             error => ReceiverError::refused(error),
         })?;
-        super::set_change_method(connection, id, settings.method.unwrap_or_default()).await?;
+        set_change_method(connection, id, settings.method.unwrap_or_default()).await?;
+        if let Some(assignment) = assignment {
+            assignment.store(connection, id).await?;
+        }
         Ok(id.to_string())
     }
 
@@ -153,18 +175,25 @@ impl ReceiverKind for Destinations {
         .bind(settings.authorization.as_ref().map(SecretRef::as_str))
         .bind(settings.method.is_some())
         .bind(settings.method.and_then(ChangeMethod::to_column))
-        .execute(connection)
+        .execute(&mut *connection)
         .await?;
-        Ok(())
+
+        let Some(assignment) = Assignment::prepare(connection, settings).await? else { return Ok(()) };
+        let id = DestinationId(receiver.id.parse().unwrap_or_default());
+        let base_url = url.or(receiver.url.as_deref()).unwrap_or_default();
+        assignment.replace(connection, (id, base_url), settings.confirmed).await
     }
 
     async fn details(
         &self,
         connection: &mut PgConnection,
-        _: Option<&str>,
+        name: Option<&str>,
     ) -> Result<Vec<(String, DestinationDetails)>, sqlx::Error> {
         let mut all = Vec::new();
         for destination in destinations(connection).await? {
+            if name.is_some_and(|name| name != destination.name) {
+                continue;
+            }
             let id = destination.id;
             let state = owner_state(connection, &Scim::channel_name(), &id.to_string()).await?;
             let details = DestinationDetails {
@@ -175,6 +204,7 @@ impl ReceiverKind for Destinations {
                 status: if destination.is_paused { "paused" } else { "enabled" },
                 patches: destination.patches,
                 method: change_method(connection, id).await?.to_column().unwrap_or("auto"),
+                groups: read_groups(connection, id).await?,
                 unfinished: state.unfinished,
                 failed: state.failed,
                 first: state.first,
@@ -188,8 +218,10 @@ impl ReceiverKind for Destinations {
     }
 
     async fn delete(&self, connection: &mut PgConnection, id: &str) -> Result<(), sqlx::Error> {
+        let was_assigned = is_assigned(connection, DestinationId(id.parse().unwrap_or_default())).await?;
         let delete = "delete from postrider_identity.scim_destinations where id = $1::uuid";
-        sqlx::query(delete).bind(id).execute(connection).await.map(drop)
+        sqlx::query(delete).bind(id).execute(&mut *connection).await?;
+        if was_assigned { update_compatibility(connection).await } else { Ok(()) }
     }
 
     /// The next change asks the destination again whether it supports PATCH.

@@ -13,6 +13,7 @@ use serde_json::Value;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
+use super::assignment::assigned_groups_sql;
 use super::content::{ACTIVE_ATTRIBUTE, digest_of};
 use crate::channels::origin::host_directory_mark;
 use crate::model::error_kinds::{ACCESS_REMAINS, AtFault, EARLIER_EVENT, KindRow, UNCONFIRMED_DELETION, UNPROVEN_LINK};
@@ -159,6 +160,12 @@ fn choose_comparable(changes: &[OverdueChange]) -> BTreeSet<usize> {
     indexes.into_iter().take_while(is_within_limit).collect()
 }
 
+/// The errors with which an attempt may end before it has read its subject.
+pub(super) fn errors_before_reading() -> Vec<&'static str> {
+    let own_faults = KindRow::all().filter(|row| row.at_fault == AtFault::Service).map(|row| row.kind.name());
+    own_faults.chain([EARLIER_EVENT.name(), "refused_destination", ""]).collect()
+}
+
 macro_rules! sampled_columns {
     () => {
         "id, owner, subject, status, created_at, last_error, payload, metadata, history, is_about_access, has_fault"
@@ -173,7 +180,6 @@ async fn read_overdue_changes(
     connection: &mut PgConnection,
     owner: Option<&str>,
 ) -> Result<Vec<OverdueChange>, sqlx::Error> {
-    let own_faults = KindRow::all().filter(|row| row.at_fault == AtFault::Service).map(|row| row.kind.name());
     sqlx::query_as(concat!(
         "with unfinished as not materialized (
              select d.id, d.owner, d.subject, d.status, d.status_since, d.created_at, d.last_error, d.payload, d.metadata,
@@ -221,7 +227,7 @@ async fn read_overdue_changes(
     .bind(owner)
     .bind(MAX_SAMPLED)
     .bind([ACCESS_REMAINS.name(), UNCONFIRMED_DELETION.name()])
-    .bind(Vec::from_iter(own_faults.chain([EARLIER_EVENT.name(), "refused_destination", ""])))
+    .bind(errors_before_reading())
     .bind(host_directory_mark())
     .bind("________-____-____-____-____________")
     .persistent(false)
@@ -264,30 +270,42 @@ async fn compare_with_own_tables(
     changes: &[OverdueChange],
     indexes: &BTreeSet<usize>,
 ) -> Result<Vec<AccessHolder>, sqlx::Error> {
-    sqlx::query_as(
+    sqlx::query_as(concat!(
         "with judged as materialized (
-             select s.change, s.destination, s.subject, l.members || l.doubted_members as members,
+             select s.change, s.destination, s.subject, l.members || l.doubted_members as members, scope.is_excluded,
                     not exists (select from postrider_identity.groups g where g.id = s.subject)
                     and not exists (select from postrider_identity.accounts a
                                      where a.id = s.subject
-                                       and (a.state = 'active'
+                                       and (a.state = 'active' and not scope.is_excluded
                                             or l.content ->> $4 = $5 and not l.doubted_attributes && array[$4, '*', 'id']))
                         as is_revoked
                from unnest($1::integer[], $2::uuid[], $3::uuid[]) as s (change, destination, subject)
-               left join postrider_identity.scim_links l on l.destination_id = s.destination and l.subject = s.subject)
+               left join postrider_identity.scim_links l on l.destination_id = s.destination and l.subject = s.subject
+              cross join lateral (
+                    select exists (select from postrider_identity.scim_destinations d
+                                    where d.id = s.destination and d.is_assigned)
+                           and not exists (",
+        assigned_groups_sql!("s.destination"),
+        " and assigned.group_id = any (s.subject || array(
+                                   select m.group_id from postrider_identity.group_members m where m.account_id = s.subject)))
+                    offset 0) as scope (is_excluded))
          select s.change, null as member from judged s where s.is_revoked
           union
          select s.change, u.remote_id
            from judged s
           cross join unnest(s.members) as sent (remote_id)
-           join postrider_identity.scim_links u
-             on u.destination_id = s.destination and u.remote_id = sent.remote_id and u.kind = 'user'
+          -- Planner hint: `offset 0` makes these two a look-up for each member. As a join, the first may leave the
+          -- destination out of its index condition, and then reads the whole index for each member.
+          cross join lateral (select u.subject, u.remote_id from postrider_identity.scim_links u
+                               where u.destination_id = s.destination and u.remote_id = sent.remote_id and u.kind = 'user'
+                              offset 0) u
           where not s.is_revoked
             and not exists (select from postrider_identity.group_members m
-                             where m.group_id = s.subject and m.account_id = u.subject)
+                             where m.group_id = s.subject and m.account_id = u.subject and not s.is_excluded
+                            offset 0)
           order by 1, 2
-          limit $6 + 1",
-    )
+          limit $6 + 1"
+    ))
     .bind(Vec::from_iter(indexes.iter().map(|index| *index as i32)))
     .bind(Vec::from_iter(indexes.iter().map(|index| changes[*index].destination)))
     .bind(Vec::from_iter(indexes.iter().map(|index| changes[*index].subject)))

@@ -1,5 +1,6 @@
 //! The remote ids of a group's members. A group can have 100,000 of them, so they are one text and not a list of texts.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::sync::Arc;
 
@@ -38,14 +39,9 @@ impl RemoteIds {
         if self.is_empty() || others.is_empty() || self == others {
             return if self.is_empty() { others } else { self }.clone();
         }
+
         let mut text = String::with_capacity(self.0.len() + others.0.len());
-        let mut rest = self.0.as_str();
-        for id in others.iter().filter(|id| !self.contains(id)) {
-            let (before, after) = rest.split_at(lower_bound(rest, id));
-            text.extend([before, id, "\n"]);
-            rest = after;
-        }
-        text.push_str(rest);
+        text.extend(runs(&self.0, &others.0).map(|(_, lines)| lines));
         Self(Arc::new(text))
     }
 
@@ -57,13 +53,8 @@ impl RemoteIds {
             return Self::default();
         }
 
-        // One walk through both, because the planner compares large groups before each request.
-        let mut others = others.iter().peekable();
-        let kept = self.iter().filter(|id| {
-            while others.next_if(|other| other < id).is_some() {}
-            others.peek() != Some(id)
-        });
-        Self(Arc::new(kept.flat_map(|id| [id, "\n"]).collect()))
+        let kept = runs(&self.0, &others.0).filter(|(side, _)| *side == Side::First);
+        Self(Arc::new(kept.map(|(_, lines)| lines).collect()))
     }
 
     /// The ids for which `keeps` is true.
@@ -89,6 +80,63 @@ impl RemoteIds {
             separator = ",";
         }
         text.push_str(if self.is_empty() { "[]" } else { "]" });
+    }
+}
+
+/// The set that has a run of ids.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Side {
+    First,
+    Second,
+    Both,
+}
+
+/// Merges two texts of sorted lines into runs of neighbours that the same side has.
+///
+/// The planner compares a group with its link before each request. They differ in few runs, so this takes a few steps
+/// however large the group is. A step for each id would make the first copy of a group cost the square of its size.
+fn runs<'a>(mut first: &'a str, mut second: &'a str) -> impl Iterator<Item = (Side, &'a str)> {
+    std::iter::from_fn(move || {
+        let (side, length) = match (first.split_once(SEPARATOR), second.split_once(SEPARATOR)) {
+            (None, None) => return None,
+            (Some(_), None) => (Side::First, first.len()),
+            (None, Some(_)) => (Side::Second, second.len()),
+            (Some((id, _)), Some((other, _))) => match id.cmp(other) {
+                Ordering::Less => (Side::First, lower_bound_from_start(first, other)),
+                Ordering::Greater => (Side::Second, lower_bound_from_start(second, id)),
+                Ordering::Equal => (Side::Both, length_of_common_lines(first.as_bytes(), second.as_bytes())),
+            },
+        };
+
+        let run = if side == Side::Second { &second[..length] } else { &first[..length] };
+        if side != Side::Second {
+            first = &first[length..];
+        }
+        if side != Side::First {
+            second = &second[length..];
+        }
+        Some((side, run))
+    })
+}
+
+fn length_of_common_lines(first: &[u8], second: &[u8]) -> usize {
+    const BLOCK_BYTES: usize = 512;
+    let blocks = first.chunks_exact(BLOCK_BYTES).zip(second.chunks_exact(BLOCK_BYTES));
+    let mut length = blocks.take_while(|(ours, theirs)| ours == theirs).count() * BLOCK_BYTES;
+    length += first[length..].iter().zip(&second[length..]).take_while(|(ours, theirs)| ours == theirs).count();
+    first[..length].iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1)
+}
+
+/// As [`lower_bound`], but in growing parts of the text, so that a short run is cheap.
+fn lower_bound_from_start(lines: &str, id: &str) -> usize {
+    let mut start = 0;
+    loop {
+        let line_end = lines.as_bytes().iter().skip(2 * start).position(|byte| *byte == b'\n');
+        let end = line_end.map_or(lines.len(), |after| 2 * start + after + 1);
+        start += lower_bound(&lines[start..end], id);
+        if start < end || end == lines.len() {
+            return start;
+        }
     }
 }
 
@@ -162,6 +210,14 @@ mod tests {
 
     use super::*;
 
+    #[test]
+    fn a_large_group_and_its_link_differ_in_a_few_runs() {
+        let ids: Vec<String> = (0..100_000).map(|n| format!("user{n:06}")).collect();
+        let group: RemoteIds = ids[1..].iter().map(String::as_str).collect();
+        let link: RemoteIds = ids[..40_000].iter().map(String::as_str).collect();
+        assert_eq!(runs(&group.0, &link.0).count(), 3);
+    }
+
     proptest! {
         #[test]
         fn remote_ids_behave_as_a_sorted_set(there in "[a-cä]{1,3}( [a-cä]{1,3}){0,20}", some in "[a-cä]{1,3}( [a-cä]{1,3}){0,5}") {
@@ -175,6 +231,17 @@ mod tests {
             for id in some.split(' ') {
                 prop_assert_eq!(ids.contains(id), set.contains(id));
             }
+        }
+
+        #[test]
+        fn remote_ids_with_long_runs_behave_as_a_sorted_set(runs in prop::collection::vec((0..3, 1..300), 0..8)) {
+            let sides = runs.into_iter().flat_map(|(side, length)| (0..length).map(move |_| side));
+            let all: Vec<(i32, String)> = sides.enumerate().map(|(n, side)| (side, format!("ä{n:04}"))).collect();
+            let of = |sides: &[i32]| -> RemoteIds {
+                all.iter().filter(|(side, _)| sides.contains(side)).map(|(_, id)| id.as_str()).collect()
+            };
+            prop_assert_eq!(of(&[0, 1]).union(&of(&[1, 2])), of(&[0, 1, 2]));
+            prop_assert_eq!(of(&[0, 1]).without(&of(&[1, 2])), of(&[0]));
         }
     }
 

@@ -64,6 +64,7 @@ fn build_put(
         let value = match take(&mut resource, &name) {
             Some(theirs) if is_kept => theirs,
             Some(theirs) => merge(theirs, value),
+            None if user.is_some() && !is_ours && !desired.manages(&name) => continue,
             None if user.is_some() && is_empty(&value) && !request.names(&name) => continue,
             // An empty list is sent, because some destinations keep what a request leaves out.
             None => value,

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use postrider_actors::{Attempted, Lease, Outcome, QueueError, Reason};
+use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::attempt_start::read_start;
@@ -45,27 +46,52 @@ pub(super) async fn decide_send(
         return Ok(SendDecision::OtherDirectory);
     }
 
-    // A first sync creates many users, so a creation leaves the rest of the backlog to the user's next delivery.
     let (wanted, link) = &start.point.state;
-    let is_first_attempt = lease.attempt == 1;
-    let creates_user = matches!(subject, Subject::User(_)) && wanted.is_some() && link.is_none() && is_first_attempt;
-    let backlog = reads.with_own_statements(async |connection| {
-        if creates_user {
-            return Backlog::read_failures(connection, &lease.delivery).await;
-        }
-        let backlog = Backlog::read(connection, &lease.delivery, wanted.is_some() || link.is_some()).await?;
-        backlog.cancel_replaced(connection).await?;
-        Ok(backlog)
-    });
+    let presence = Presence { is_wanted: wanted.is_some(), is_linked: link.is_some() };
+    let backlog =
+        reads.with_own_statements(async |connection| prune_backlog(connection, lease, subject, presence).await);
     let backlog = backlog.await?;
 
-    // Always send the first delivery about a subject, because groups wait for it. Repeat an attempt that may have
-    // changed the resource without noting it. Send a delivery that has waited behind another one, or a subject that
-    // changes all the time would never be sent.
-    let is_fresh = is_first_attempt && !backlog.has_waited && lease.age < MAX_AGE_TO_SKIP;
-    if backlog.has_newer && link.is_some() && is_fresh {
+    if backlog.has_newer && !must_be_sent(lease, presence, &backlog) {
         return Ok(SendDecision::End(Outcome::Cancelled { reason: Reason::Superseded }.into()));
     }
-
     Ok(SendDecision::Send { start: start.point, earlier_failures: backlog.failures })
+}
+
+/// Where a subject exists.
+#[derive(Clone, Copy)]
+struct Presence {
+    /// The directory has it for this destination.
+    is_wanted: bool,
+    /// It is linked to a resource of the destination.
+    is_linked: bool,
+}
+
+/// Cancels the subject's waiting deliveries that newer ones replace, and returns what it has found.
+async fn prune_backlog(
+    connection: &mut PgConnection,
+    lease: &Lease,
+    subject: Subject,
+    Presence { is_wanted, is_linked }: Presence,
+) -> Result<Backlog, sqlx::Error> {
+    // A first sync creates many users, so a creation leaves the rest of the backlog to the user's next delivery.
+    let creates_user = matches!(subject, Subject::User(_)) && is_wanted && !is_linked && lease.attempt == 1;
+    if creates_user {
+        return Backlog::read_failures(connection, &lease.delivery).await;
+    }
+
+    let backlog = Backlog::read(connection, &lease.delivery, is_wanted || is_linked).await?;
+    backlog.cancel_replaced(connection).await?;
+    Ok(backlog)
+}
+
+/// Whether the delivery is sent even if a newer one would carry its change too.
+fn must_be_sent(lease: &Lease, presence: Presence, backlog: &Backlog) -> bool {
+    // Groups wait for the first delivery about a subject.
+    !presence.is_linked
+        // An earlier attempt may have changed the resource without noting it.
+        || lease.attempt != 1
+        // Otherwise a subject that changes all the time would never be sent.
+        || backlog.has_waited
+        || lease.age >= MAX_AGE_TO_SKIP
 }

@@ -1,6 +1,6 @@
 //! A change for one subject would reach another if both were linked to the same remote id. So a new link deletes the
-//! others to its id. No unique index enforces that, because earlier releases have stored such links, and still do
-//! during an upgrade. An attempt that meets them asks the destination whose resource it is.
+//! others to its id. No unique index enforces that, because earlier releases have stored such links. An attempt
+//! that meets them asks the destination whose resource it is.
 //!
 //! If nothing shows whose it is, the link is kept in doubt, with the dirty mark `id`. Each attempt then reads the
 //! resource again, and fails without a change until it finds a proof. A revocation that fails so names who may still
@@ -31,7 +31,7 @@ fn has_mark(link: &ResourceLink, attribute: &str) -> bool {
     link.dirty.attributes.iter().any(|marked| marked == attribute)
 }
 
-/// Puts a link in doubt. The marks name no attribute that is sent, so a replica of 0.10.0 sends nothing for them.
+/// Puts a link in doubt.
 pub(super) async fn mark_in_doubt(
     connection: &mut PgConnection,
     destination: DestinationId,

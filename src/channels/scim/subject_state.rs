@@ -10,6 +10,8 @@ use sqlx::postgres::PgRow;
 use sqlx::{FromRow, PgConnection, Row};
 use uuid::Uuid;
 
+use super::assignment::is_assigned;
+use super::assignment::standing::read_standings;
 use super::content::DesiredResource;
 use super::links::{ResourceLink, link_columns_sql};
 use super::remote_ids::RemoteIds;
@@ -59,10 +61,20 @@ pub(super) async fn read_subject_states(
     }
 
     let links = read_links(connection, destination, subjects).await?;
-    Ok(wanted.into_iter().zip(subjects.iter().map(|subject| links.get(&subject.id()).cloned())).collect())
+    let links = subjects.iter().map(|subject| links.get(&subject.id()).cloned());
+    let mut states = Vec::from_iter(wanted.into_iter().zip(links));
+
+    if is_assigned(connection, destination).await? {
+        let ids = Vec::from_iter(subjects.iter().map(|subject| subject.id()));
+        let standings = read_standings(connection, destination, &ids).await?;
+        for (id, state) in ids.iter().zip(&mut states) {
+            standings.get(id).copied().unwrap_or_default().restrict(state);
+        }
+    }
+    Ok(states)
 }
 
-/// Asks `directory` for the state that `destination` should have of `subject`.
+/// Asks `directory` for the state that `destination` should have of `subject`, whichever groups it is assigned.
 pub(super) async fn read_wanted(
     connection: &mut PgConnection,
     directory: &dyn ProvisioningDirectory,

@@ -1,12 +1,14 @@
 //! Records a delivery for each account and group that differs from its link, or whose link is marked dirty.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use postrider_actors::Reason;
 use serde::Serialize;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
+use super::assignment::standing::find_unseen_changes;
+use super::assignment::{is_assigned, list_groups, list_members};
 use super::content::DesiredResource;
 use super::dirty::mark_all_dirty;
 use super::links::list_linked_subjects;
@@ -14,7 +16,7 @@ use super::subject::Subject;
 use super::subject_state::{DesiredAndLink, read_subject_states};
 use crate::host::recorder::{RecordError, Recorder};
 use crate::identity::directory::ProvisioningDirectory;
-use crate::identity::directory::ids::DestinationId;
+use crate::identity::directory::ids::{AccountId, DestinationId, GroupId};
 use crate::identity::reference_lookups::{has_lookup, track};
 use crate::model::directory::DirectoryTables;
 use crate::model::event::Event;
@@ -119,7 +121,7 @@ pub(super) struct Compared<'a> {
 enum Verdict {
     InSync,
     Differs,
-    /// It has a link, and is not wanted.
+    /// It has a link, and is not wanted, or is excluded and may still have access.
     Removed,
     /// It has no link, and is not wanted. Only its own deliveries know whether there is something to delete.
     Unknown,
@@ -134,6 +136,7 @@ impl Verdict {
             (None, Some(_)) => Self::Removed,
             (Some(content), None) if is_demo_account(content) => Self::Unknown,
             (Some(content), Some(link)) if !content.needs_delivery(link) => Self::InSync,
+            (Some(content), _) if content.is_excluded => Self::Removed,
             (Some(_), _) => Self::Differs,
         }
     }
@@ -168,9 +171,10 @@ pub(super) async fn synchronise_except(
             let Some(last) = page.last() else { break };
             after = last.id();
 
-            let has_read_reference = judge_page(connection, directory, destination, &page, &mut verdicts).await?;
+            let has_read_reference =
+                judge_page(connection, directory, destination, source, &page, &mut verdicts).await?;
             let listed = page.len();
-            let due = if source == SubjectSource::Gone { Verdict::Removed } else { Verdict::Differs };
+            let due = source.due_verdict();
             page.retain(|subject| verdicts.get(&subject.id()) == Some(&due));
 
             // `serve` deletes nothing for a host's directory. But a wrapper that only records leaves all to `serve`.
@@ -194,11 +198,55 @@ pub(super) async fn synchronise_except(
         Some(Verdict::Recorded) => !older.has_failed,
         _ => compared.gone.contains(&older.subject),
     };
-    let older = OlderDelivery::read(connection, &older_ids).await?;
-    let replaced: Vec<Uuid> = older.into_iter().filter(is_replaced).map(|older| older.id).collect();
-    counts.superseded =
-        cancel_by_ids(connection, &channel, &replaced, InFlightPolicy::Leave, Reason::Superseded).await?;
+    let mut replaced = OlderDelivery::read(connection, &older_ids).await?;
+    replaced.retain(is_replaced);
+    let ids = Vec::from_iter(replaced.iter().map(|older| older.id));
+    counts.superseded = cancel_by_ids(connection, &channel, &ids, InFlightPolicy::Leave, Reason::Superseded).await?;
+
+    if is_assigned(connection, destination).await? {
+        replaced.retain(|older| !older.is_group && verdicts.get(&older.subject) == Some(&Verdict::InSync));
+        let users = BTreeSet::from_iter(replaced.iter().map(|older| older.subject));
+        let users = Vec::from_iter(users.into_iter().map(|id| Subject::User(AccountId(id))));
+        counts.recorded += record_changed_users(connection, recorder, directory, destination, &users).await?;
+    }
     Ok(counts)
+}
+
+/// Judges `users` again after their deliveries were cancelled. One may have left or joined since her verdict, and her
+/// group's attempt records nothing for a user whose delivery waits.
+async fn record_changed_users(
+    connection: &mut PgConnection,
+    recorder: &Recorder,
+    directory: &dyn ProvisioningDirectory,
+    destination: DestinationId,
+    users: &[Subject],
+) -> Result<u64, SynchroniseError> {
+    let mut recorded = 0;
+    for page in users.chunks(PAGE_SIZE as usize) {
+        let source = SubjectSource::Accounts;
+        let mut verdicts = HashMap::new();
+        judge_page(connection, directory, destination, source, page, &mut verdicts).await?;
+
+        let is_due = |user: &Subject| matches!(verdicts.get(&user.id()), Some(Verdict::Differs | Verdict::Removed));
+        let due = Vec::from_iter(page.iter().copied().filter(is_due));
+        record_page(connection, recorder, destination, source, &due).await?;
+        recorded += due.len() as u64;
+    }
+    Ok(recorded)
+}
+
+/// Those of `page` that need a delivery.
+pub(super) async fn find_due(
+    connection: &mut PgConnection,
+    directory: &dyn ProvisioningDirectory,
+    destination: DestinationId,
+    source: SubjectSource,
+    mut page: Vec<Subject>,
+) -> Result<Vec<Subject>, sqlx::Error> {
+    let mut verdicts = HashMap::new();
+    judge_page(connection, directory, destination, source, &page, &mut verdicts).await?;
+    page.retain(|subject| verdicts.get(&subject.id()) == Some(&source.due_verdict()));
+    Ok(page)
 }
 
 /// Adds the verdicts that `page` lacks. Returns whether the directory has looked into the reference tables for them.
@@ -206,9 +254,17 @@ async fn judge_page(
     connection: &mut PgConnection,
     directory: &dyn ProvisioningDirectory,
     destination: DestinationId,
+    source: SubjectSource,
     page: &[Subject],
     verdicts: &mut HashMap<Uuid, Verdict>,
 ) -> Result<bool, sqlx::Error> {
+    // Only a user's own attempt notes her groups, without which her next leaving or joining could be missed.
+    for id in find_unseen_changes(connection, destination, page.iter().map(|subject| subject.id()).collect()).await? {
+        if verdicts.get(&id) != Some(&Verdict::Recorded) {
+            verdicts.insert(id, source.due_verdict());
+        }
+    }
+
     let batches = batches_to_read(page.iter().copied().filter(|subject| !verdicts.contains_key(&subject.id())));
     track(async {
         for batch in batches {
@@ -244,6 +300,7 @@ async fn record_page(
 struct OlderDelivery {
     id: Uuid,
     subject: Uuid,
+    is_group: bool,
     has_failed: bool,
 }
 
@@ -251,7 +308,8 @@ impl OlderDelivery {
     /// Leaves out test messages.
     async fn read(connection: &mut PgConnection, ids: &[Uuid]) -> Result<Vec<Self>, sqlx::Error> {
         sqlx::query_as(
-            "select d.id, (d.payload #>> '{subject,id}')::uuid as subject, d.status = 'failed' as has_failed
+            "select d.id, (d.payload #>> '{subject,id}')::uuid as subject, d.status = 'failed' as has_failed,
+                    d.payload #>> '{subject,kind}' = 'group' as is_group
                from postrider.deliveries d
               where d.id = any ($1) and d.payload #>> '{subject,id}' is not null
               order by d.id",
@@ -287,6 +345,11 @@ impl SubjectSource {
     /// Subjects that no longer exist here come first, because they must lose their access.
     pub(super) const ALL: [Self; 3] = [Self::Gone, Self::Accounts, Self::Groups];
 
+    /// The verdict of the subjects that get their delivery from this source.
+    fn due_verdict(self) -> Verdict {
+        if self == Self::Gone { Verdict::Removed } else { Verdict::Differs }
+    }
+
     pub(super) async fn read_page(
         self,
         connection: &mut PgConnection,
@@ -294,9 +357,11 @@ impl SubjectSource {
         destination: DestinationId,
         after: Uuid,
     ) -> Result<Vec<Subject>, sqlx::Error> {
-        use crate::identity::directory::ids::{AccountId, GroupId};
+        let is_assigned = self != Self::Gone && is_assigned(connection, destination).await?;
         Ok(match self {
             Self::Gone => list_linked_subjects(connection, destination, after, PAGE_SIZE).await?,
+            Self::Accounts if is_assigned => list_members(connection, destination, after, PAGE_SIZE).await?,
+            Self::Groups if is_assigned => list_groups(connection, destination, after, PAGE_SIZE).await?,
             Self::Accounts => {
                 let accounts = directory.accounts(connection, Some(AccountId(after)), PAGE_SIZE).await?;
                 accounts.into_iter().map(Subject::User).collect()

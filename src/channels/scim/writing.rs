@@ -23,7 +23,7 @@ impl Provisioner<'_> {
         }
 
         let Some(answer) = self.sort(change, &request, &response).await? else {
-            self.known(change).note_gone();
+            self.known(change).note_deleted();
             return Ok(());
         };
         reply.answer = answer;

@@ -3,7 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
-use postrider_actors::{DeliveryId, Reason};
+use postrider_actors::internal::in_attempt;
+use postrider_actors::{DeliveryId, Reason, RunningAttempt};
 use serde::Serialize;
 use url::form_urlencoded;
 
@@ -12,7 +13,7 @@ use crate::outbound::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use crate::outbound::{Destination, HeaderMap, HttpsClient, Reply};
 
 /// One attempt to send a [`SimpleMessage`](super::SimpleMessage). [`judge_provider`](super::judge_provider) turns the
-/// result of a request into the outcome.
+/// result of a request into the outcome. You can move the attempt into a task that you spawn and await.
 ///
 /// ```
 /// use postrider::channels::simple::{Attempt, Outcome, judge_provider};
@@ -27,6 +28,7 @@ use crate::outbound::{Destination, HeaderMap, HttpsClient, Reply};
 pub struct Attempt {
     pub(super) id: DeliveryId,
     pub(super) client: Arc<HttpsClient>,
+    pub(super) running: RunningAttempt,
 }
 
 impl Attempt {
@@ -36,7 +38,8 @@ impl Attempt {
         self.id
     }
 
-    /// The guarded client of the current settings, for other methods and other kinds of bodies.
+    /// The guarded client of the current settings, for other methods and other kinds of bodies. Await its requests in
+    /// the function's own task: from a spawned task, their status codes do not reach the delivery's history.
     pub fn client(&self) -> &HttpsClient {
         &self.client
     }
@@ -86,7 +89,7 @@ impl Attempt {
             map.append(name, value);
         }
         map.entry(CONTENT_TYPE).or_insert(HeaderValue::from_static(content_type));
-        self.client.post(&destination, map, body.into()).await
+        in_attempt(&self.running, self.client.post(&destination, map, body.into())).await
     }
 
     fn report_unsendable(&self, cause: &str) -> Reason {

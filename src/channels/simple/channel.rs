@@ -89,9 +89,9 @@ impl<M: SimpleMessage> Transport<Effect> for SimpleTransport<M> {
             Ok(message) => message,
             Err(outcome) => return outcome.into(),
         };
-        let id = lease.delivery.id;
-        let outcome = (self.send)(message, Attempt { id, client: Arc::clone(&self.client) }).await;
-        outcome.into()
+        let running = lease.running().clone();
+        let attempt = Attempt { id: lease.delivery.id, client: Arc::clone(&self.client), running };
+        (self.send)(message, attempt).await.into()
     }
 }
 

@@ -3,7 +3,7 @@
 use std::any::type_name;
 use std::time::Duration;
 
-use postrider_actors::ChannelName;
+use postrider_actors::{ChannelName, TraceParent};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -64,6 +64,14 @@ pub trait SimpleMessage: Serialize + DeserializeOwned + Send + 'static {
     ///
     /// A message that is being sent may still arrive. Your role needs `execute` on `postrider.enqueue_replacing`.
     fn replacement_key(&self) -> Option<String> {
+        None
+    }
+
+    /// The trace of the request that causes the message, for [`continue_traces`](crate::telemetry::continue_traces).
+    /// `send` calls this in your request's span.
+    ///
+    /// With a replacement key, your role then needs `execute` on `postrider.enqueue_replacing_within`.
+    fn traceparent(&self) -> Option<TraceParent> {
         None
     }
 

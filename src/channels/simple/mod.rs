@@ -1,5 +1,7 @@
 //! A channel of your own from a message type and one async function, for text messages or push notifications.
 //!
+//! A host needs this module to send anything for which Postrider has no channel.
+//!
 //! ```no_run
 //! use postrider::channels::simple::{Attempt, Outcome, SimpleMessage, judge_provider};
 //!
@@ -102,5 +104,3 @@ pub use postrider_actors::Outcome;
 pub use self::attempt::Attempt;
 pub use self::message::SimpleMessage;
 pub use self::provider::judge_provider;
-#[doc(hidden)]
-pub use crate::outbound::judge;

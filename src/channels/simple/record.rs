@@ -15,9 +15,9 @@ use crate::queue::record::{Refusal, Statement};
 const ENQUEUE_SQL: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => '
     select jsonb_build_array(postrider.enqueue(
                channel => m.channel, owner => ''provider'', destination => ''provider'', payload => m.payload,
-               subject => m.account, ordering_key => m.ordering_key, max_age => m.max_age))
+               subject => m.account, ordering_key => m.ordering_key, max_age => m.max_age, traceparent => m.traceparent))
       from json_to_record($1[1]::json) as m (
-               channel text, payload jsonb, account text, ordering_key text, max_age interval)')::pg_catalog.text as result";
+               channel text, payload jsonb, account text, ordering_key text, max_age interval, traceparent text)')::pg_catalog.text as result";
 
 /// Only a message with a replacement key calls this function, so a role that may only call `enqueue` can record all
 /// others.
@@ -27,6 +27,14 @@ const ENQUEUE_REPLACING_SQL: &str = "select postrider.try_call(parameters => arr
                subject => m.account, dedup_key => m.dedup_key, max_age => m.max_age))
       from json_to_record($1[1]::json) as m (
                channel text, payload jsonb, account text, dedup_key text, max_age interval)')::pg_catalog.text as result";
+
+/// The same for a message with a trace, which needs a further grant.
+const ENQUEUE_REPLACING_WITHIN_SQL: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => '
+    select jsonb_build_array(postrider.enqueue_replacing_within(
+               channel => m.channel, owner => ''provider'', destination => ''provider'', payload => m.payload,
+               subject => m.account, dedup_key => m.dedup_key, max_age => m.max_age, traceparent => m.traceparent))
+      from json_to_record($1[1]::json) as m (
+               channel text, payload jsonb, account text, dedup_key text, max_age interval, traceparent text)')::pg_catalog.text as result";
 
 /// SQLSTATE `system_error`.
 const SYSTEM_ERROR_SQLSTATE: &str = "58000";
@@ -39,6 +47,7 @@ struct EnqueueArguments {
     ordering_key: Option<String>,
     dedup_key: Option<String>,
     max_age: Option<String>,
+    traceparent: Option<String>,
 }
 
 pub(crate) fn build_statement<M: SimpleMessage>(message: &M, key: Option<&SealKey>) -> Result<Statement, Refusal> {
@@ -56,9 +65,16 @@ pub(crate) fn build_statement<M: SimpleMessage>(message: &M, key: Option<&SealKe
         ordering_key: message.ordering_key(),
         dedup_key: dedup_key(message)?,
         max_age: message.max_age().map(interval_text),
+        traceparent: message.traceparent().map(|parent| parent.to_string()),
     };
     Refusal::check_no_nul(arguments.account.iter().chain(&arguments.ordering_key).map(String::as_str))?;
-    Statement::new(if arguments.dedup_key.is_some() { ENQUEUE_REPLACING_SQL } else { ENQUEUE_SQL }, &arguments)
+
+    let sql = match (&arguments.dedup_key, &arguments.traceparent) {
+        (None, _) => ENQUEUE_SQL,
+        (Some(_), None) => ENQUEUE_REPLACING_SQL,
+        (Some(_), Some(_)) => ENQUEUE_REPLACING_WITHIN_SQL,
+    };
+    Statement::new(sql, &arguments)
 }
 
 /// Includes the account, so that one person's code never cancels another's.

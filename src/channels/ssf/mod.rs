@@ -1,6 +1,9 @@
 //! Shared signals: tells other services about security events of an account (OpenID Shared Signals Framework 1.0, CAEP
 //! 1.0, RISC 1.0).
 //!
+//! A host needs this module only for security events: to register [`Streams`], or to build the channels on its own
+//! tables. For the reference domain, [`Postrider::builder`] builds them.
+//!
 //! A *stream* leads to one receiver. Each event that its receiver asked for becomes a security event token (RFC 8417).
 //! The channel [`SsfPush`] pushes it to the receiver (RFC 8935), or the channel [`SsfPoll`] keeps it until the receiver
 //! fetches it (RFC 8936) from this module's `router`, which needs the feature `http`. A token is signed again each time
@@ -22,6 +25,8 @@
 //! | `recovery-information-changed` | the event `RecoveryInformationChanged` |
 //! | `account-credential-change-required` | the event `CredentialChangeRequired` |
 //! | `verification`, `stream-updated` | `request_stream_verification`, `set_stream_status` |
+//!
+#![doc = embed_link!("Postrider::builder")]
 
 mod fan_out;
 #[cfg(feature = "http")]
@@ -36,6 +41,7 @@ mod receivers;
 mod response;
 mod stream_events;
 mod stream_key;
+mod stream_reader;
 mod subject;
 
 pub use self::payload::SetPayload;
@@ -52,6 +58,6 @@ pub use crate::identity::directory::signals::{
 };
 
 pub(crate) use self::fan_out::build_stream_messages;
-pub(crate) use self::order::{build_ordered_deliveries, defer_or_cancel_if_blocked, with_ordering_effect};
+pub(crate) use self::order::{build_ordered_deliveries, with_ordering_effect};
 pub(crate) use self::payload::StoredSetPayload;
 pub(crate) use self::response::classify_push_response;

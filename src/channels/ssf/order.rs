@@ -9,9 +9,9 @@ use sqlx::PgConnection;
 use super::fan_out::StreamMessage;
 use super::payload::{StoredEvent, StoredSetPayload};
 use super::stream_events::{
-    OTHER_EVENT_BLOCKING_WINDOW, PredecessorFilter, STATUS_EVENT_BLOCKING_WINDOW, has_earlier_stream_event,
-    has_pending_predecessor, wake_effect,
+    OTHER_EVENT_BLOCKING_WINDOW, PredecessorFilter, STATUS_EVENT_BLOCKING_WINDOW, has_pending_predecessor, wake_effect,
 };
+use super::stream_reader::{PushReadError, StreamReader, StreamState};
 use crate::identity::directory::signals::{RiscEvent, SecurityEvent, StreamStatus};
 use crate::model::delivery::NewDelivery;
 use crate::model::error_kinds::EARLIER_EVENT;
@@ -50,12 +50,13 @@ pub(crate) async fn build_ordered_deliveries(
 
 /// Decides whether a delivery must wait or end, because of its stream's status or of other events. Returns `None` if
 /// it can be sent now.
-pub(crate) async fn defer_or_cancel_if_blocked(
-    connection: &mut PgConnection,
+pub(super) async fn defer_or_cancel_if_blocked(
+    reader: &StreamReader,
     lease: &Lease,
     set: &StoredSetPayload,
-    status: StreamStatus,
-) -> Result<Option<Attempted<Effect>>, sqlx::Error> {
+    state: &StreamState,
+) -> Result<Option<Attempted<Effect>>, PushReadError> {
+    let status = state.stream.status;
     let is_status_event = set.event.is_status_event();
     match status {
         StreamStatus::Paused if !is_status_event => {
@@ -68,7 +69,7 @@ pub(crate) async fn defer_or_cancel_if_blocked(
         _ => {}
     }
 
-    if is_replaced(connection, lease, set).await? {
+    if is_replaced(reader, lease, set).await? {
         return Ok(Some(Outcome::Cancelled { reason: Reason::Superseded }.into()));
     }
 
@@ -85,9 +86,9 @@ pub(crate) async fn defer_or_cancel_if_blocked(
             }
             _ => PredecessorFilter::StatusOnly,
         };
-        has_pending_predecessor(connection, owner, id, predecessors).await?
+        reader.read_alone(async |connection| has_pending_predecessor(connection, owner, id, predecessors).await).await?
     } else {
-        has_earlier_stream_event(connection, owner, id).await?
+        state.behind_stream_event.contains(&id.as_uuid())
     };
     if !must_wait {
         return Ok(None);
@@ -102,11 +103,7 @@ pub(crate) async fn defer_or_cancel_if_blocked(
 
 /// Whether an operator has retried a token about an account's state, and that state has changed again. The token has
 /// left its key, so it would arrive last and undo the change. A plan sees only the changes from before it was made.
-async fn is_replaced(
-    connection: &mut PgConnection,
-    lease: &Lease,
-    set: &StoredSetPayload,
-) -> Result<bool, sqlx::Error> {
+async fn is_replaced(reader: &StreamReader, lease: &Lease, set: &StoredSetPayload) -> Result<bool, PushReadError> {
     let is_account_state = matches!(
         set.event,
         StoredEvent::Risc(RiscEvent::AccountEnabled) | StoredEvent::WithClaims(SecurityEvent::AccountDisabled { .. })
@@ -115,8 +112,11 @@ async fn is_replaced(
         return Ok(false);
     }
 
-    let find = sqlx::query(FIND_WITH_SUCCESSOR_SQL).bind([lease.delivery.id.as_uuid()]).persistent(false);
-    Ok(find.fetch_optional(connection).await?.is_some())
+    let has_successor = reader.read_alone(async |connection| {
+        let find = sqlx::query(FIND_WITH_SUCCESSOR_SQL).bind([lease.delivery.id.as_uuid()]).persistent(false);
+        Ok(find.fetch_optional(connection).await?.is_some())
+    });
+    has_successor.await
 }
 
 /// Adds its effect on the order to the outcome of a send: the end of a stream event wakes the deliveries that waited

@@ -41,9 +41,7 @@ impl SetPayload {
     }
 }
 
-/// The payload in a row: a [`SetPayload`] and later additions, because hosts may build that type themselves. A token
-/// that needs no addition is stored as before, so that replicas of an older release can send it. They leave the others
-/// to this release.
+/// The payload in a row: a [`SetPayload`] and later additions, because hosts may build that type themselves.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct StoredSetPayload {

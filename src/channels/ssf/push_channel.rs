@@ -11,10 +11,11 @@ use uuid::Uuid;
 
 use crate::channels::offload::SigningThreads;
 use crate::channels::origin::{defer_to_other_directory, needs_other_directory, with_directory_mark};
-use crate::channels::ssf::stream_key::{SEALED_HEADER_SENTINEL, StreamKey, read_sealed_header};
+use crate::channels::ssf::order::defer_or_cancel_if_blocked;
+use crate::channels::ssf::stream_key::StreamKey;
+use crate::channels::ssf::stream_reader::{PushReadError, StreamLookup, StreamReader, StreamState};
 use crate::channels::ssf::{
-    StoredSetPayload, build_ordered_deliveries, build_stream_messages, classify_push_response,
-    defer_or_cancel_if_blocked, with_ordering_effect,
+    StoredSetPayload, build_ordered_deliveries, build_stream_messages, classify_push_response, with_ordering_effect,
 };
 use crate::channels::start_queue::{StartQueue, defer_for_overload};
 use crate::channels::{defer_to_newer_replica, shared_signing_settings};
@@ -22,11 +23,12 @@ use crate::host::channel::{Channel, ChannelPolicy};
 use crate::identity::ReferenceDirectory;
 use crate::identity::directory::ids::StreamId;
 use crate::identity::directory::{EventStream, StreamDelivery, StreamDirectory};
-use crate::identity::reference_lookups::track;
+use crate::identity::reference_lookups::{mark_lookup, track};
 use crate::keys::secrets::refused::RefusedSecretLog;
 use crate::keys::secrets::{SecretText, Secrets};
 use crate::keys::signing::SigningKeys;
 use crate::model::delivery::NewDelivery;
+use crate::model::directory::DirectoryTables;
 use crate::model::error_kinds::DeclaredBy;
 use crate::model::event::Occurred;
 use crate::model::event::RecordError;
@@ -36,7 +38,7 @@ use crate::outbound::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use crate::outbound::{Destination, HeaderMap, HttpsClient, origin_of, pass_on_trace};
 use crate::queue::{Effect, Reads, defer_after_read_error};
 
-/// Each attempt reads the database first, so more would only wait for a connection.
+/// The attempts of different streams each read the database first, so more would only wait for a connection.
 const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(64).unwrap();
 
 /// Pushes tokens in order for each account of a stream. A token fails after 24 h.
@@ -140,11 +142,10 @@ impl Channel for SsfPush {
     }
 
     fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
-        let directory = Arc::clone(&self.directory);
-        let sender = self.sender.clone();
         Arc::new(PushTransport {
-            directory,
-            sender,
+            streams: StreamReader::new(Arc::clone(&self.directory), reads.clone()),
+            own_tables: self.directory.tables(),
+            sender: self.sender.clone(),
             stream_key: self.stream_key.clone(),
             reads: reads.clone(),
             starts: StartQueue::default(),
@@ -168,10 +169,12 @@ fn is_registered_origin(stream: &EventStream, destination: &Destination) -> bool
 }
 
 struct PushTransport {
-    directory: Arc<dyn StreamDirectory>,
+    streams: StreamReader,
+    own_tables: DirectoryTables,
     sender: Option<Arc<PushSender>>,
     stream_key: Option<StreamKey>,
     reads: Reads,
+    /// No place here waits for the database, so a push follows the read of its stream at once.
     starts: StartQueue,
 }
 
@@ -185,7 +188,7 @@ impl Transport<Effect> for PushTransport {
 /// Tells whether a delivery is sent now.
 enum PushDecision {
     /// With the header that the stream's receiver gave.
-    Send(EventStream, Option<SecretText>),
+    Send(Arc<StreamState>, Option<SecretText>),
     Skip(Attempted<Effect>),
 }
 
@@ -196,69 +199,76 @@ impl PushTransport {
             return defer_to_newer_replica().into();
         };
 
-        let decision = match self.starts.read_in_turn(track(self.decide_push(lease, &payload))).await {
-            Ok(decision) => decision,
-            Err(error) => return defer_for_overload(error).into(),
-        };
-        match decision {
-            Ok(PushDecision::Send(stream, header)) => {
-                with_ordering_effect(lease, &payload, sender.push(lease, &payload, &stream, header).await)
+        match self.decide_push(lease, &payload).await {
+            Ok(PushDecision::Send(state, header)) => {
+                if let Err(error) = self.starts.wait_for_processor().await {
+                    return defer_for_overload(error).into();
+                }
+                with_ordering_effect(lease, &payload, sender.push(lease, &payload, &state.stream, header).await)
             }
             Ok(PushDecision::Skip(attempted)) => attempted,
-            Err(error) => defer_after_read_error("the event stream", Some(lease), &error).into(),
+            Err(PushReadError::Overloaded(error)) => defer_for_overload(error).into(),
+            Err(PushReadError::Failed(error)) => defer_after_read_error("the event stream", Some(lease), &error).into(),
         }
     }
 
-    /// Reads the stream and the delivery's position in it, and releases the connection before anything is sent. An
-    /// owner that is not an id has no stream.
-    async fn decide_push(&self, lease: &Lease, payload: &StoredSetPayload) -> Result<PushDecision, QueueError> {
-        let skip_as_removed = || PushDecision::Skip(Outcome::Cancelled { reason: Reason::ReceiverRemoved }.into());
-        let Ok(id) = Uuid::try_parse(&lease.delivery.owner) else { return Ok(skip_as_removed()) };
+    /// An owner that is not an id has no stream.
+    async fn decide_push(&self, lease: &Lease, payload: &StoredSetPayload) -> Result<PushDecision, PushReadError> {
+        let Ok(id) = Uuid::try_parse(&lease.delivery.owner).map(StreamId) else {
+            return Ok(PushDecision::Skip(Outcome::Cancelled { reason: Reason::ReceiverRemoved }.into()));
+        };
 
-        let decision = self.reads.with_connection(async |connection| {
-            let Some(mut stream) = self.directory.stream(&mut *connection, StreamId(id)).await? else {
-                let own_tables = self.directory.tables();
-                let needs_other_tables = needs_other_directory(connection, lease, own_tables, move |connection| {
-                    ReferenceDirectory.stream(connection, StreamId(id))
-                });
-                if needs_other_tables.await? {
-                    return Ok(PushDecision::Skip(defer_to_other_directory(&self.reads, lease, own_tables).into()));
-                }
-                return Ok(skip_as_removed());
-            };
-
-            if let Some(attempted) = defer_or_cancel_if_blocked(&mut *connection, lease, payload, stream.status).await?
-            {
-                return Ok(PushDecision::Skip(attempted));
+        let state = match self.streams.read(id, lease.delivery.id).await? {
+            StreamLookup::Found(state) => state,
+            StreamLookup::Missing { has_lookup } => {
+                let outcome = self.streams.in_turn(track(self.decide_without_stream(lease, id, has_lookup))).await?;
+                return Ok(PushDecision::Skip(outcome.into()));
             }
-
-            let url = &lease.delivery.destination;
-            // The sentinel is no real secret. It says that the receiver gave its own header, which is stored sealed.
-            let sealed = match stream.authorization.take_if(|secret| secret.as_str() == SEALED_HEADER_SENTINEL) {
-                Some(_) => read_sealed_header(connection, stream.id, url).await?,
-                None => None,
-            };
-            let Some(sealed) = sealed else { return Ok(PushDecision::Send(stream, None)) };
-            let Some(header) = self.stream_key.as_ref().and_then(|key| key.open(stream.id, url, &sealed)) else {
-                tracing::warn!(
-                    stream = %stream.id,
-                    "no --ssf-key (Settings.ssf_keys) opens the receiver's header for this URL; its deliveries are \
-                     retried"
-                );
-                return Ok(PushDecision::Skip(Outcome::retry(Reason::Secret).into()));
-            };
-            Ok(PushDecision::Send(stream, Some(header)))
-        });
-
-        let decision = decision.await?;
-        // A stream that row security hides looks removed, and its deliveries must not be cancelled for that.
-        if matches!(
-            decision,
-            PushDecision::Skip(Attempted { outcome: Outcome::Cancelled { reason: Reason::ReceiverRemoved }, .. })
-        ) {
-            self.reads.require_visible(&["event_streams"]).await?;
+        };
+        if let Some(attempted) = defer_or_cancel_if_blocked(&self.streams, lease, payload, &state).await? {
+            return Ok(PushDecision::Skip(attempted));
         }
-        Ok(decision)
+
+        // A delivery that keeps an earlier URL does not get the header.
+        let stream = state.stream.id;
+        let url = &lease.delivery.destination;
+        let Some(header) = state.sealed_header.as_ref().filter(|header| header.url == *url) else {
+            return Ok(PushDecision::Send(state, None));
+        };
+        let Some(header) = self.stream_key.as_ref().and_then(|key| key.open(stream, url, &header.sealed)) else {
+            tracing::warn!(
+                %stream,
+                "no --ssf-key (Settings.ssf_keys) opens the receiver's header for this URL; its deliveries are retried"
+            );
+            return Ok(PushDecision::Skip(Outcome::retry(Reason::Secret).into()));
+        };
+        Ok(PushDecision::Send(state, Some(header)))
+    }
+
+    /// Cancels a delivery whose stream was removed, unless the stream is in another directory's tables.
+    async fn decide_without_stream(
+        &self,
+        lease: &Lease,
+        id: StreamId,
+        has_lookup: bool,
+    ) -> Result<Outcome, QueueError> {
+        // Another attempt may have asked the directory for this one.
+        if has_lookup {
+            mark_lookup();
+        }
+        let needs_other_tables = self.reads.with_connection(async |connection| {
+            needs_other_directory(connection, lease, self.own_tables, move |connection| {
+                ReferenceDirectory.stream(connection, id)
+            })
+            .await
+        });
+        if needs_other_tables.await? {
+            return Ok(defer_to_other_directory(&self.reads, lease, self.own_tables));
+        }
+
+        // A stream that row security hides looks removed, and its deliveries must not be cancelled for that.
+        self.reads.require_visible(&["event_streams"]).await?;
+        Ok(Outcome::Cancelled { reason: Reason::ReceiverRemoved })
     }
 }
 

@@ -8,11 +8,14 @@
 //! Each attempt asks here first, and defers its delivery if it is too early. The end of a stream event wakes the
 //! deliveries that waited for it.
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use postrider_actors::{DeliveryId, Reason};
 use sqlx::PgConnection;
+use uuid::Uuid;
 
+use crate::identity::directory::ids::StreamId;
 use crate::model::names;
 use crate::queue::{Effect, interval, make_deferred_due};
 
@@ -36,26 +39,32 @@ pub(crate) enum PredecessorFilter {
     StatusOnly,
 }
 
-/// Whether an earlier event about the stream `owner` is pending, so that `delivery` must wait.
-pub(crate) async fn has_earlier_stream_event(
+/// Those of `deliveries` that must wait, because an earlier event about their `stream` is pending.
+pub(super) async fn find_behind_stream_event(
     connection: &mut PgConnection,
-    owner: &str,
-    delivery: DeliveryId,
-) -> Result<bool, sqlx::Error> {
-    sqlx::query_scalar(
-        "select exists (
-             select from postrider.deliveries s
-              where s.channel = 'ssf_push' and s.owner = $1 and s.subject = $1 and s.status = 'pending'
-                and (s.created_at, s.id) < (select d.created_at, d.id from postrider.deliveries d where d.id = $2)
-                and s.created_at > pg_catalog.statement_timestamp()
-                                   - case when s.payload -> 'event' ? 'stream_updated' then $3 else $4 end)",
+    stream: StreamId,
+    deliveries: &[DeliveryId],
+) -> Result<HashSet<Uuid>, sqlx::Error> {
+    // Planner hint: `offset 0` starts with the stream's events. Usually there is none, and no delivery is read.
+    let behind: Vec<Uuid> = sqlx::query_scalar(
+        "select behind.id
+           from (select s.created_at, s.id from postrider.deliveries s
+                  where s.channel = 'ssf_push' and s.owner = $1 and s.subject = $1 and s.status = 'pending'
+                    and s.created_at > pg_catalog.statement_timestamp()
+                                       - case when s.payload -> 'event' ? 'stream_updated' then $3 else $4 end
+                  order by s.created_at, s.id
+                  limit 1) earliest
+          cross join lateral (select d.id from postrider.deliveries d
+                               where d.id = any ($2) and (d.created_at, d.id) > (earliest.created_at, earliest.id)
+                              offset 0) behind",
     )
-    .bind(owner)
-    .bind(delivery.as_uuid())
+    .bind(stream.to_string())
+    .bind(deliveries.iter().map(|delivery| delivery.as_uuid()).collect::<Vec<_>>())
     .bind(interval(STATUS_EVENT_BLOCKING_WINDOW))
     .bind(interval(OTHER_EVENT_BLOCKING_WINDOW))
-    .fetch_one(connection)
-    .await
+    .fetch_all(connection)
+    .await?;
+    Ok(behind.into_iter().collect())
 }
 
 /// Whether a delivery of the stream `owner` that is earlier than the stream event `delivery` must go first.
@@ -63,7 +72,7 @@ pub(crate) async fn has_earlier_stream_event(
 /// An earlier status event always counts. With `Sendable` (`$3`), each earlier delivery that can be sent counts too,
 /// and with `InFlight` (`$4`) each one in flight.
 ///
-/// A delivery can be sent if it is the first of its ordering key, and then it is `claimable`, `parked` or claimed. It
+/// A delivery can be sent if it is the first of its ordering key, and then it is `claimable` or claimed. It
 /// can also be sent if the first has ended while a host had locked the key, which `delivery_releases` notes. Each row
 /// there has `due_at = '-infinity'`, and the condition only allows the indexes.
 pub(crate) async fn has_pending_predecessor(
@@ -72,11 +81,9 @@ pub(crate) async fn has_pending_predecessor(
     delivery: DeliveryId,
     earlier: PredecessorFilter,
 ) -> Result<bool, sqlx::Error> {
-    // The column `parked` marks a delivery that release 0.1.0 set aside, or an attempt that counts for
-    // `--owner-in-flight`.
     sqlx::query_scalar(
         "with earlier as materialized ( -- read only as far as the answer needs
-             select e.ordering_key, e.claimable or e.parked or e.claim_token is not null as is_first,
+             select e.ordering_key, e.claimable or e.claim_token is not null as is_first,
                     e.claim_token is not null and e.due_at > pg_catalog.statement_timestamp() as under_way
                from postrider.deliveries e
               -- Planner hint: `<> 'succeeded'` allows the index deliveries_by_owner.

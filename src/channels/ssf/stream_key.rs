@@ -10,7 +10,7 @@ use crate::keys::link_key::LinkKey;
 use crate::keys::sealing;
 use crate::keys::secrets::SecretText;
 
-/// Stands for the stream's secret if its header is sealed. No store resolves it, so an older release sends nothing.
+/// Stands for the stream's secret if its header is sealed. No store resolves it, so it is never sent as a header.
 pub(super) const SEALED_HEADER_SENTINEL: &str = "receiver:header";
 
 const HKDF_INFO: &[u8] = b"postrider stream sealing key";
@@ -62,18 +62,22 @@ fn associated_data(stream: StreamId, url: &str) -> Vec<u8> {
     [stream.0.as_bytes().as_slice(), url.as_bytes()].concat()
 }
 
-/// The sealed header for a push to `url`. `None` if the stream has moved to another URL.
+/// The header that a stream's receiver gave for the pushes to `url`.
+#[derive(sqlx::FromRow)]
+pub(super) struct SealedHeader {
+    pub(super) url: String,
+    pub(super) sealed: Vec<u8>,
+}
+
 pub(super) async fn read_sealed_header(
     connection: &mut PgConnection,
     stream: StreamId,
-    url: &str,
-) -> Result<Option<Vec<u8>>, sqlx::Error> {
-    sqlx::query_scalar(
-        "select s.sealed_authorization from postrider_identity.event_streams s
-          where s.id = $1 and s.endpoint = $2 and s.sealed_authorization is not null",
+) -> Result<Option<SealedHeader>, sqlx::Error> {
+    sqlx::query_as(
+        "select s.endpoint as url, s.sealed_authorization as sealed from postrider_identity.event_streams s
+          where s.id = $1 and s.endpoint is not null and s.sealed_authorization is not null",
     )
     .bind(stream)
-    .bind(url)
     .fetch_optional(connection)
     .await
 }

@@ -6,12 +6,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use postrider_actors::internal::attempt_deadline;
-use postrider_actors::{Attempted, ChannelName, Lease, Outcome, Reason, RunningAttempt, Transport};
+use postrider_actors::{Attempted, ChannelName, Lease, Outcome, Reason, Transport};
 use sqlx::PgConnection;
 use tokio::time::{Instant, timeout};
 
 use super::credentials::UnsealError;
-use super::targets::ENDPOINT_OF_OWNER_SQL;
 use crate::channels::start_queue::{StartQueue, defer_for_overload};
 use crate::channels::webhook::{EndpointCache, FailureTracker, TargetEndpoint, WebhookKey};
 use crate::host::channel::{Channel, ChannelPolicy};
@@ -21,7 +20,7 @@ use crate::model::event::{Occurred, RecordError};
 use crate::model::limits::Limits;
 use crate::model::names;
 use crate::outbound::header::{CONTENT_TYPE, HeaderName, HeaderValue};
-use crate::outbound::{Destination, HeaderMap, HttpsClient, Reply, judge, pass_on_trace};
+use crate::outbound::{HeaderMap, HttpsClient, Reply, judge, pass_on_trace};
 use crate::queue::{Effect, Reads, defer_after_read_error};
 
 /// Enough to keep two cores busy with endpoints that take 100 ms. The largest messages must fit into 512 MiB.
@@ -34,7 +33,7 @@ const SIGNATURE_HEADER: HeaderName = HeaderName::from_static("webhook-signature"
 /// The status of an endpoint that wants no more messages.
 pub(super) const HTTP_GONE: u16 = 410;
 
-/// The channel. Hosts record its deliveries with [`webhooks::send`](crate::channels::webhook::send) or in SQL. They
+/// The channel. Hosts record its deliveries by sending a [`WebhookEvent`](crate::WebhookEvent), or in SQL. They
 /// fail after a day.
 pub struct Webhook {
     sender: WebhookSender,
@@ -105,7 +104,6 @@ impl Channel for Webhook {
         ChannelPolicy::new(Self::channel_name())
             .with_default_slots_per_sender(SLOTS_PER_SENDER)
             .with_adaptive_limits(true)
-            .with_owner_details_sql(ENDPOINT_OF_OWNER_SQL)
             .with_max_age(Self::MAX_AGE)
             .with_limits(self.limits)
             .with_errors(DeclaredBy::Webhook.kinds())
@@ -140,16 +138,6 @@ struct WebhookTransport {
 #[async_trait]
 impl Transport<Effect> for WebhookTransport {
     async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
-        self.send(lease, None).await
-    }
-
-    async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<Effect> {
-        self.send(lease, Some(running)).await
-    }
-}
-
-impl WebhookTransport {
-    async fn send(&self, lease: &Lease, running: Option<&RunningAttempt>) -> Attempted<Effect> {
         let target = match self.targets.get_for_lease(lease).await {
             Ok(Some(target)) => target,
             Ok(None) => return Outcome::Cancelled { reason: Reason::ReceiverRemoved }.into(),
@@ -166,25 +154,18 @@ impl WebhookTransport {
         };
 
         // If the sender ended the attempt, a silent endpoint would never be held.
-        let time = running.map_or(Duration::MAX, |running| attempt_deadline(running) - Instant::now());
-        let time = time.saturating_sub(TIMEOUT_MARGIN);
+        let time = (attempt_deadline(lease.running()) - Instant::now()).saturating_sub(TIMEOUT_MARGIN);
         let outcome = timeout(time, self.sender.post(lease, url, &target, headers)).await;
         let outcome = outcome.unwrap_or(Outcome::retry(Reason::Timeout));
 
-        let hold_after = self.sender.hold_after;
-        let max_backoff = running.map_or(Duration::MAX, RunningAttempt::longest_backoff);
-        let effect = self.failures.effect_for_outcome(&self.targets, &target, lease, &outcome, hold_after, max_backoff);
+        let effect = self.failures.effect_for_outcome(&self.targets, &target, lease, &outcome, self.sender.hold_after);
         Attempted { outcome, effect }
     }
 }
 
 impl WebhookSender {
-    fn build_headers(
-        &self,
-        lease: &Lease,
-        url: &str,
-        TargetEndpoint { credentials, now, .. }: &TargetEndpoint,
-    ) -> Result<HeaderMap, UnsealError> {
+    fn build_headers(&self, lease: &Lease, url: &str, target: &TargetEndpoint) -> Result<HeaderMap, UnsealError> {
+        let TargetEndpoint { credentials, now, .. } = target;
         let mut headers = HeaderMap::new();
         // `HeaderChanges` has checked these, and the signature's are printable ASCII.
         for (name, value) in credentials.headers(&self.key, url)? {
@@ -198,7 +179,7 @@ impl WebhookSender {
         let id = lease.delivery.id.to_string();
         let body = &lease.delivery.payload;
         let signatures: Vec<String> =
-            credentials.signing_secrets(&self.key)?.iter().map(|secret| secret.sign(&id, *now, body)).collect();
+            target.signing_secrets(&self.key)?.iter().map(|secret| secret.sign(&id, *now, body)).collect();
         let texts = [(ID_HEADER, id), (TIMESTAMP_HEADER, now.to_string()), (SIGNATURE_HEADER, signatures.join(" "))];
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
         headers.extend(texts.into_iter().filter_map(|(name, text)| Some((name, HeaderValue::try_from(text).ok()?))));
@@ -207,12 +188,9 @@ impl WebhookSender {
     }
 
     async fn post(&self, lease: &Lease, url: &str, target: &TargetEndpoint, headers: HeaderMap) -> Outcome {
-        let Ok(mut destination) = Destination::parse_with(url, self.client.policy()) else {
+        let Some(destination) = target.destination(url, self.client.policy()) else {
             return Outcome::failed(Reason::RefusedDestination);
         };
-        if !target.is_operator_url(url) {
-            destination.deny_private_networks();
-        }
         classify_response(&self.client.post(&destination, headers, lease.delivery.payload.clone().into()).await)
     }
 }

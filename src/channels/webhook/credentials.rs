@@ -21,7 +21,7 @@ macro_rules! credential_columns {
 }
 pub(super) use credential_columns;
 
-#[derive(Debug, Clone, serde::Deserialize, sqlx::FromRow)]
+#[derive(Debug, Clone, sqlx::FromRow)]
 pub(super) struct Credentials {
     pub(super) id: EndpointId,
     pub(super) url: String,

@@ -8,7 +8,7 @@ use sqlx::postgres::PgRow;
 use sqlx::{FromRow, PgConnection, Row};
 
 use super::{EndpointDetails, EndpointId};
-use crate::outbound::{AddressPolicy, Destination, DestinationError};
+use crate::outbound::Destination;
 
 const MAX_CUSTOMER_BYTES: usize = 500;
 const MAX_EVENT_TYPES: usize = 100;
@@ -44,7 +44,7 @@ pub struct Endpoint {
 
 /// An endpoint to add.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NewEndpoint<'a> {
+pub(super) struct NewEndpoint<'a> {
     /// The customer or tenant, by the host's own name.
     pub owner: &'a str,
     /// The https URL that messages are posted to.
@@ -59,32 +59,6 @@ pub struct NewEndpoint<'a> {
     pub per_second: Option<NonZeroU32>,
 }
 
-/// The reason that an endpoint was not added.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum EndpointRefused {
-    /// No request could ever be sent to the URL.
-    #[error("URL: {0}")]
-    Url(
-        /// The fault of the URL. It never shows the URL itself.
-        #[from]
-        DestinationError,
-    ),
-    /// An event type is not a name such as `invoice.paid` or `invoice.*`.
-    #[error("event type {0:?}: expected a name such as invoice.paid, invoice.* or *")]
-    EventType(
-        /// The type.
-        String,
-    ),
-    /// The owner is empty or too long, or there are no or too many event types. The error of
-    /// [`receivers::add`](crate::receivers::add()) says which.
-    #[error("an endpoint needs a customer of up to 500 bytes and 1 to 100 event types")]
-    Unfit,
-    /// The database failed.
-    #[error("database error")]
-    Database(#[from] sqlx::Error),
-}
-
 /// The rule that an endpoint's customer or event types break.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum EndpointSettingError {
@@ -96,38 +70,8 @@ pub(crate) enum EndpointSettingError {
     NoEventTypes,
     #[error("the list has {0} event types; name at most {MAX_EVENT_TYPES}, or cover several with one like invoice.*")]
     TooManyEventTypes(usize),
-    #[error("{}", EndpointRefused::EventType(.0.clone()))]
+    #[error("event type {0:?}: expected a name such as invoice.paid, invoice.* or *")]
     MalformedEventType(String),
-}
-
-impl EndpointSettingError {
-    /// Hosts of [`add_endpoint`] match on `Unfit`, which is released without a field for the cause.
-    fn into_released(self) -> EndpointRefused {
-        match self {
-            Self::MalformedEventType(malformed) => EndpointRefused::EventType(malformed),
-            Self::EmptyCustomer | Self::LongCustomer(_) | Self::NoEventTypes | Self::TooManyEventTypes(_) => {
-                EndpointRefused::Unfit
-            }
-        }
-    }
-}
-
-/// Adds an endpoint. It gets the events from now on. `policy` judges an address in the URL here. Each send judges it
-/// again, with all addresses that the URL's host name then has.
-///
-/// Hosts call [`receivers::add`](crate::receivers::add()) instead.
-///
-/// # Errors
-/// See [`EndpointRefused`].
-#[doc(hidden)]
-pub async fn add_endpoint(
-    connection: &mut PgConnection,
-    endpoint: &NewEndpoint<'_>,
-    policy: &AddressPolicy,
-) -> Result<EndpointId, EndpointRefused> {
-    let url = Destination::parse_with(endpoint.url, policy)?;
-    validate_settings(Some(endpoint.owner), Some(endpoint.event_types)).map_err(EndpointSettingError::into_released)?;
-    Ok(insert_endpoint(connection, endpoint, &url).await?)
 }
 
 /// Stores an endpoint whose settings are valid. `url` is its parsed URL.
@@ -201,8 +145,8 @@ macro_rules! select_endpoints_sql {
 /// # Errors
 /// The database failed.
 pub async fn endpoints(connection: &mut PgConnection, owner: Option<&str>) -> Result<Vec<Endpoint>, sqlx::Error> {
-    let of_owner = concat!(select_endpoints_sql!(), " where $1::text is null or e.owner = $1 order by e.id");
-    sqlx::query_as(of_owner).bind(owner).fetch_all(connection).await
+    let all = endpoint_page(connection, owner, None, None, u32::MAX).await?;
+    Ok(all.into_iter().map(|details| details.endpoint).collect())
 }
 
 /// Up to `limit` endpoints in the order of their ids. Each condition that is set applies.
@@ -240,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_names_only_the_wrong_setting_and_keeps_its_released_variant() {
+    fn a_refusal_names_only_the_wrong_setting() {
         let types = |count: usize| vec!["invoice.paid".to_owned(); count];
         assert!(validate_settings(Some(&"a".repeat(500)), Some(&types(100))).is_ok());
 
@@ -255,7 +199,6 @@ mod tests {
             };
             let text = error.to_string();
             assert!(text.contains(named) && !text.contains(unnamed), "{text}");
-            assert!(matches!(error.into_released(), EndpointRefused::Unfit), "{text}");
         }
     }
 

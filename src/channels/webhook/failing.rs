@@ -4,10 +4,12 @@
 //! transaction.
 
 use std::collections::HashMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use postrider_actors::internal::expiry_within;
 use postrider_actors::{DeliveryId, Lease, Outcome, Reason};
 use sqlx::PgConnection;
+use tokio::time::Instant;
 
 use super::channel::HTTP_GONE;
 use super::effect_batcher::EffectBatcher;
@@ -71,7 +73,6 @@ impl FailureTracker {
         lease: &Lease,
         outcome: &Outcome,
         hold_after: Option<Duration>,
-        max_backoff: Duration,
     ) -> Option<Effect> {
         let id = target.credentials.id;
         let failing_for = target.failing_for.map(|seconds| Duration::from_secs(seconds.unsigned_abs()));
@@ -112,26 +113,20 @@ impl FailureTracker {
         match hold_after {
             Some(threshold) if is_gone || is_dead(threshold) => hold(false),
             // An ordered delivery that fails for good blocks the later ones of its key.
-            Some(_)
-                if lease.delivery.ordering_key.is_some()
-                    && may_be_last_attempt(targets, lease, outcome, max_backoff) =>
-            {
-                hold(true)
-            }
+            Some(_) if lease.delivery.ordering_key.is_some() && may_be_last_attempt(lease, outcome) => hold(true),
             _ => change(begins_to_fail.then_some(true)),
         }
     }
 }
 
 /// Whether a failed attempt may be the last of its delivery. [`endpoints_to_hold`] finds out.
-fn may_be_last_attempt(targets: &EndpointCache, lease: &Lease, outcome: &Outcome, max_backoff: Duration) -> bool {
-    let (Outcome::Retry { not_before, .. }, (Some(expires), _)) =
-        (outcome, targets.reads.expiry_and_facts(lease, None))
-    else {
-        return true;
-    };
-    (expires - Instant::now()).saturating_sub(Duration::from_secs(120))
-        <= max_backoff.max(not_before.unwrap_or_default())
+fn may_be_last_attempt(lease: &Lease, outcome: &Outcome) -> bool {
+    let running = lease.running();
+    let Outcome::Retry { not_before, .. } = outcome else { return true };
+    let Some(expires_at) = expiry_within(running, None) else { return true };
+
+    (expires_at - Instant::now()).saturating_sub(Duration::from_secs(120))
+        <= running.longest_backoff().max(not_before.unwrap_or_default())
 }
 
 /// The last change of each endpoint counts.

@@ -1,12 +1,16 @@
 //! Webhooks in the form of Standard Webhooks: endpoints of the host's customers, their secrets, and events for them.
 //!
+//! A host that sends webhooks needs [`EndpointSettings`] and [`EndpointId`] from here. [`Postrider::builder`] builds
+//! the channel.
+//!
 //! The host records a [`WebhookEvent`] in its own transaction. The channel [`Webhook`] sends the messages afterwards.
 //!
 //! Customers manage their own endpoints through [`Postrider::customer`](crate::Postrider::customer). The functions here
 //! have an operator's rights, and do not check whose endpoint it is.
+//!
+#![doc = embed_link!("Postrider::builder")]
 
 mod channel;
-mod compat;
 mod credentials;
 mod effect_batcher;
 mod endpoints;
@@ -24,14 +28,11 @@ mod send;
 mod targets;
 
 pub use self::channel::Webhook;
-pub use self::compat::{remove_endpoint, rotate_secret};
 #[cfg(any(feature = "embed", feature = "http"))]
 pub(crate) use self::endpoints::endpoint_page;
 #[cfg(feature = "http")]
 pub(crate) use self::endpoints::validate_settings as check_endpoint;
-pub use self::endpoints::{Endpoint, add_endpoint, endpoint, endpoints};
-#[doc(hidden)]
-pub use self::endpoints::{EndpointRefused, NewEndpoint};
+pub use self::endpoints::{Endpoint, endpoint, endpoints};
 pub(crate) use self::failing::FailureTracker;
 #[cfg(any(feature = "embed", feature = "http"))]
 pub(crate) use self::failing::SYSTEM_CUSTOMER;

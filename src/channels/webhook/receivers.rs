@@ -7,12 +7,9 @@ use postrider_actors::DeliveryId;
 use serde::Serialize;
 use sqlx::PgConnection;
 
-use super::endpoints::{endpoint_page, insert_endpoint, validate_settings};
+use super::endpoints::{NewEndpoint, endpoint_page, insert_endpoint, validate_settings};
 use super::sealing::{store_initial_credentials, update_credentials};
-use super::{
-    Endpoint, EndpointId, EndpointRefused, EndpointSecret, HeaderChanges, NewEndpoint, Webhook, WebhookKey, endpoint,
-    send_test,
-};
+use super::{Endpoint, EndpointId, EndpointSecret, HeaderChanges, Webhook, WebhookKey, endpoint, send_test};
 use crate::model::names;
 use crate::outbound::{AddressPolicy, Destination};
 use crate::queue::set_owner_rate;
@@ -57,15 +54,6 @@ pub struct EndpointDetails {
     pub endpoint: Endpoint,
     /// The names of the endpoint's own headers, in lower case. A login is `authorization`. Values are never shown.
     pub header_names: Vec<String>,
-}
-
-impl From<EndpointRefused> for ReceiverError {
-    fn from(error: EndpointRefused) -> Self {
-        match error {
-            EndpointRefused::Database(error) => error.into(),
-            error => Self::refused(error),
-        }
-    }
 }
 
 #[async_trait]
@@ -146,7 +134,8 @@ impl ReceiverKind for Endpoints {
             is_ordered: settings.is_ordered.unwrap_or_default(),
             per_second: settings.per_second.and_then(NonZeroU32::new),
         };
-        let url = Destination::parse_with(endpoint.url, policy).map_err(EndpointRefused::Url)?;
+        let url = Destination::parse_with(endpoint.url, policy)
+            .map_err(|error| ReceiverError::refused(format!("URL: {error}")))?;
         validate_settings(Some(endpoint.owner), Some(endpoint.event_types)).map_err(ReceiverError::refused)?;
 
         let id = insert_endpoint(connection, &endpoint, &url).await?;

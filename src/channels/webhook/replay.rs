@@ -12,7 +12,7 @@ use crate::queue::{
 };
 
 /// How many messages one statement sends again.
-const BATCH_SIZE: i64 = 1_000;
+const BATCH_SIZE: usize = 1_000;
 
 /// The messages of a period to send again. The failed ones always are.
 ///
@@ -144,7 +144,7 @@ async fn redirect_pending(
     .bind(period.until)
     .fetch_all(&mut *connection)
     .await?;
-    for batch in ids.chunks(BATCH_SIZE as usize) {
+    for batch in ids.chunks(BATCH_SIZE) {
         let mut transaction = connection.begin().await?;
         refresh_destinations(&mut transaction, batch, by).await?;
         transaction.commit().await?;
@@ -188,36 +188,34 @@ async fn retry(
     status: Status,
     by: &Operator,
 ) -> Result<usize, sqlx::Error> {
-    let by = &by.with_action(audit_action(period));
-    let mut after = Uuid::nil();
-    let mut retried = 0;
-    loop {
-        // `$2` is the last id of the previous batch, `$3` and `$4` bound the period, `$6` is the status and `$7` the
-        // customer.
-        let batch: Vec<(Uuid, DateTime<Utc>)> = sqlx::query_as(
-            "select d.id, pg_catalog.statement_timestamp()
-               from postrider.deliveries d
-              where d.channel = 'webhook' and d.owner = $1 and d.id > $2 and (d.subject <> $7) is not true
-                and d.status = $6 and (d.status = 'failed' or (d.status = 'cancelled' and d.ordering_key is null))
-                and d.created_at >= coalesce($3, '-infinity'::timestamptz) and d.created_at < coalesce($4, pg_catalog.statement_timestamp())
-              order by d.id
-              limit $5",
-        )
-        .bind(endpoint.to_string())
-        .bind(after)
-        .bind(period.since)
-        .bind(period.until)
-        .bind(BATCH_SIZE)
-        .bind(status.as_str())
-        .bind(customer)
-        .fetch_all(&mut *connection)
-        .await?;
-        let Some((last, selected_at)) = batch.last().copied() else { return Ok(retried) };
+    // No index has these in the order of their ids, so they are listed once. `$2` and `$3` bound the period, `$4` is
+    // the status and `$5` the customer.
+    let (ids, selected_at): (Vec<Uuid>, DateTime<Utc>) = sqlx::query_as(
+        "select array(
+                    select d.id
+                      from postrider.deliveries d
+                     where d.channel = 'webhook' and d.owner = $1 and (d.subject <> $5) is not true
+                       and d.status = $4 and (d.status = 'failed' or (d.status = 'cancelled' and d.ordering_key is null))
+                       and d.created_at >= coalesce($2, '-infinity'::timestamptz)
+                       and d.created_at < coalesce($3, pg_catalog.statement_timestamp())
+                     order by d.id),
+                pg_catalog.statement_timestamp()",
+    )
+    .bind(endpoint.to_string())
+    .bind(period.since)
+    .bind(period.until)
+    .bind(status.as_str())
+    .bind(customer)
+    .fetch_one(&mut *connection)
+    .await?;
+    let ids: Vec<DeliveryId> = ids.into_iter().map(DeliveryId::from_uuid).collect();
 
-        let ids: Vec<DeliveryId> = batch.into_iter().map(|(id, _)| DeliveryId::from_uuid(id)).collect();
-        retried += retry_batch(&mut *connection, &ids, selected_at, by).await?.done.len();
-        after = last;
+    let by = &by.with_action(audit_action(period));
+    let mut retried = 0;
+    for batch in ids.chunks(BATCH_SIZE) {
+        retried += retry_batch(&mut *connection, batch, selected_at, by).await?.done.len();
     }
+    Ok(retried)
 }
 
 /// Sends the messages of a period again that an endpoint accepted, for a receiver that lost its data. The copies get

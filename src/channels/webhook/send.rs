@@ -10,28 +10,20 @@ use uuid::Uuid;
 
 use super::Endpoint;
 use crate::model::names;
-use crate::queue::record::{Refusal, Statement, run_or_raise};
+use crate::queue::record::{Refusal, Statement};
 use crate::queue::{database_now, interval_text};
 
 /// The type of test messages.
 const TEST_EVENT_TYPE: &str = "postrider.test";
 
-const SEND_SQL: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => case
-    when pg_catalog.to_regproc('postrider.call_with_json') is not null
-    then 'select postrider.call_with_json(''send_webhook'', $1)'
-    else '
-    select case when postrider.send_webhook(
-                         owner => m.owner, type => m.type, data => m.data::jsonb, delay => m.delay,
-                         traceparent => m.traceparent, reference => m.reference) >= 0
-                then to_jsonb(postrider.last_delivery_ids()) end
-      from json_to_record($1[1]::json) as m (
-               owner text, type text, data text, delay interval, traceparent text, reference text)'
-    end)::pg_catalog.text as result";
+const SEND_SQL: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text],
+    statement => 'select postrider.call_with_json(''send_webhook'', $1)')::pg_catalog.text as result";
 
 /// Records an event for each endpoint of `owner` that wants its type, in the caller's transaction. Returns how many
 /// there are. `event_type` is a name such as `invoice.paid`.
 ///
-/// Prefer [`Postrider::send`](crate::Postrider::send), which needs fewer round trips.
+/// This is short for [`Outbox::send`](crate::send::Outbox::send) with a [`WebhookEvent`]. That call returns the ids,
+/// and tells a refusal from a failure of the database.
 ///
 /// # Errors
 /// The type is malformed, the message is over 256 KiB, or the database failed. After a refusal, your transaction is
@@ -42,7 +34,9 @@ pub async fn send(
     event_type: &str,
     data: &Value,
 ) -> Result<u64, sqlx::Error> {
-    WebhookEvent::new(owner, event_type, data).send(connection).await
+    let statement = WebhookEvent::new(owner, event_type, data).into_statement().map_err(Refusal::into_sqlx_error)?;
+    let ids = statement.run(connection).await?.map_err(Refusal::into_sqlx_error)?;
+    Ok(ids.len() as u64)
 }
 
 /// An event for the endpoints of a customer, with the optional arguments of `postrider.send_webhook`.
@@ -127,17 +121,6 @@ impl<'a> WebhookEvent<'a> {
     /// ```
     pub fn with_reference(self, reference: &'a str) -> Self {
         Self { reference: Some(reference), ..self }
-    }
-
-    /// Records the event, as [`send`] does.
-    ///
-    /// Prefer [`Postrider::send`](crate::Postrider::send), which needs fewer round trips.
-    ///
-    /// # Errors
-    /// Those of [`send`].
-    #[doc(hidden)]
-    pub async fn send(self, connection: &mut PgConnection) -> Result<u64, sqlx::Error> {
-        Ok(run_or_raise(connection, self.into_statement()).await?.len() as u64)
     }
 
     pub(crate) fn into_statement(self) -> Result<Statement, Refusal> {

@@ -1,20 +1,15 @@
 //! Channels: the trait that a host implements for each kind of delivery, and the list of channels that it registers.
 
-mod policy_fallback;
-
 use std::sync::Arc;
-use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider_actors::{ChannelName, ChannelTiming, ConfigError, ErrorKind, Transport};
+use postrider_actors::{ConfigError, ErrorKind, Transport};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use self::policy_fallback::policy_unless_reentrant;
 use crate::model::delivery::NewDelivery;
 use crate::model::event::Occurred;
 use crate::model::event::RecordError;
-use crate::model::limits::Limits;
 pub use crate::model::policy::ChannelPolicy;
 use crate::queue::{Effect, Reads};
 
@@ -23,9 +18,6 @@ use crate::queue::{Effect, Reads};
 /// Implement it to turn one event into several deliveries, or to write an [`Effect`]. For anything else, a
 /// [simple channel](crate::channels::simple) is shorter, and seals its content. An event is stored in clear, and by
 /// default for ever.
-///
-/// Implement [`policy`](Channel::policy). Channels that were written before it implement [`name`](Channel::name),
-/// [`max_age`](Channel::max_age) and perhaps [`limits`](Channel::limits) instead. Either way all four answer.
 ///
 /// This channel tells each partner of a disabled account.
 /// [`Builder::channel_with_client`](crate::service::Builder::channel_with_client) gives it the client.
@@ -100,7 +92,8 @@ use crate::queue::{Effect, Reads};
 /// Make one attempt. Do not retry, and leave nothing running. Send `lease.delivery.id` as an idempotency key, so that
 /// receivers can drop duplicates. A timeout or a panic counts as a retry, unless you build with `panic = "abort"`. Run
 /// code that blocks its thread in `spawn_blocking`. Such code goes on after a timeout or its sender's death, so it may
-/// overlap with the next attempt.
+/// overlap with the next attempt. Await a request of `HttpsClient` in the attempt's own task: from a task that you
+/// spawn, its status code does not reach the delivery's history.
 ///
 /// | return | if | then the delivery |
 /// | --- | --- | --- |
@@ -120,7 +113,7 @@ use crate::queue::{Effect, Reads};
 /// - `Reads::connection` lends a connection for one read. Give it back before you send.
 /// - `Reads::prepare` begins a short transaction that may write before the send, for example to take the next number
 ///   from a counter. The attempt can be repeated, so the write must be safe to repeat.
-/// - `Reads::extend` lets an attempt in `Transport::attempt_with` outlast the send timeout. Use it only when needed,
+/// - `Reads::extend` lets an attempt outlast the send timeout: `reads.extend(lease, time)`. Use it only when needed,
 ///   because the delivery waits for the longer lease if the process dies.
 ///
 /// To write something together with the outcome, return an [`Effect`]. If it fails, the message is sent again, with the
@@ -128,25 +121,7 @@ use crate::queue::{Effect, Reads};
 #[async_trait]
 pub trait Channel: Send + Sync + 'static {
     /// The channel's name and the rules that its deliveries follow. Read once, when the channel is registered.
-    fn policy(&self) -> ChannelPolicy {
-        ChannelPolicy::new(self.name()).with_max_age(self.max_age()).with_limits(self.limits())
-    }
-
-    /// The channel's name in rows, metrics and the command line.
-    #[allow(clippy::expect_used)] // a mistake in the source code that every start shows
-    fn name(&self) -> ChannelName {
-        policy_unless_reentrant(self).expect("a channel implements `policy`, or `name` and `max_age`").name().clone()
-    }
-
-    /// The maximum age, counted from creation or the last operator retry. An older delivery fails without a send.
-    fn max_age(&self) -> Duration {
-        policy_unless_reentrant(self).map_or(ChannelPolicy::DEFAULT_MAX_AGE, |policy| policy.max_age())
-    }
-
-    /// The limits on the attempts of the channel and of one owner in it.
-    fn limits(&self) -> Limits {
-        policy_unless_reentrant(self).map(|policy| policy.limits()).unwrap_or_default()
-    }
+    fn policy(&self) -> ChannelPolicy;
 
     /// The deliveries that `event` causes in this channel; none if the event does not concern the channel. Called in
     /// the transaction that records the event.
@@ -238,9 +213,9 @@ impl Channels {
         self.registered.is_empty()
     }
 
-    /// The channels' names and maximum ages.
+    /// The channels' names, maximum ages and timings.
     pub fn policies(&self) -> Vec<postrider_actors::ChannelPolicy> {
-        self.policies_with_timing().into_iter().map(|(policy, _)| policy).collect()
+        self.registered.iter().map(|registered| registered.policy.for_engine()).collect()
     }
 }
 
@@ -262,15 +237,11 @@ impl Channels {
         all.map(|RegisteredChannel { channel, policy }| (channel, policy))
     }
 
-    pub(crate) fn policies_with_timing(&self) -> Vec<(postrider_actors::ChannelPolicy, ChannelTiming)> {
-        self.registered.iter().map(|registered| registered.policy.for_engine()).collect()
-    }
-
     /// Each channel with its own error kinds.
     pub(crate) fn policies_with_error_kinds(&self) -> Vec<(postrider_actors::ChannelPolicy, Vec<ErrorKind>)> {
         self.registered
             .iter()
-            .map(|RegisteredChannel { policy, .. }| (policy.for_engine().0, policy.all_errors()))
+            .map(|RegisteredChannel { policy, .. }| (policy.for_engine(), policy.all_errors()))
             .collect()
     }
 }

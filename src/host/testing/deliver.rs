@@ -3,8 +3,10 @@
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
+use postrider_actors::internal::WaitLimits;
 use postrider_actors::{
-    Backoff, ChannelPolicy, Delivery, Ended, Jitter, Lease, Outcome, Queue, QueueError, Reason, ReplyCode, Search,
+    Backoff, ChannelPolicy, Delivery, Ended, Jitter, Lease, Outcome, Queue, QueueError, Reason, RecordOptions,
+    ReplyCode, Search,
 };
 use sqlx::PgPool;
 
@@ -69,7 +71,7 @@ pub fn answer(status: u16) -> Outcome {
 /// attempts in their order.
 ///
 /// ```no_run
-/// # use postrider::{Channels, testing::{answer, deliver_all}};
+/// # use postrider::{Channels, host::testing::{answer, deliver_all}};
 /// # async fn test(pool: sqlx::PgPool, channels: Channels) -> Result<(), Box<dyn std::error::Error>> {
 /// // The receiver is down at first.
 /// let attempts = deliver_all(&pool, &channels, |_, attempt| answer(if attempt < 3 { 503 } else { 200 })).await?;
@@ -88,7 +90,7 @@ pub async fn deliver_all(
     channels: &Channels,
     mut receiver: impl FnMut(&Delivery, u32) -> Outcome,
 ) -> Result<Vec<TestAttempt>, DeliverError> {
-    let policies = Vec::from_iter(channels.policies_with_timing().into_iter().map(|(policy, _)| policy));
+    let policies = channels.policies();
     if has_other_sender(&mut *pool.acquire().await?, &policies).await? {
         return Err(DeliverError::DatabaseInUse);
     }
@@ -111,11 +113,11 @@ async fn drain_queue(
 ) -> Result<Vec<TestAttempt>, DeliverError> {
     let mut attempts = Vec::new();
     let mut clock_advances = 0;
-    let policies = channels.policies_with_timing();
+    let policies = channels.policies();
     loop {
         let attempts_before = attempts.len();
-        for (policy, timing) in &policies {
-            let backoff = timing.backoff.unwrap_or_default();
+        for policy in &policies {
+            let backoff = policy.timing.backoff.unwrap_or_default();
             let mut leases = queue.claim(&policy.name, CLAIM_BATCH_SIZE, LEASE_DURATION, Search::All).await?;
             // One claim looks at a bounded number of owners.
             while leases.is_empty() && queue.next_look(&policy.name) == Some(Duration::ZERO) {
@@ -125,7 +127,7 @@ async fn drain_queue(
             let ended: Vec<Ended<Effect>> =
                 leases.iter().map(|lease| simulate_attempt(lease, policy, backoff, receiver, &mut attempts)).collect();
             if !ended.is_empty() {
-                queue.record(policy, &ended).await?;
+                queue.record(policy, &ended, RecordOptions::default()).await?;
             }
         }
         if attempts.len() > attempts_before {
@@ -134,7 +136,7 @@ async fn drain_queue(
         }
 
         // If nothing is claimed although the clock was moved, an operator holds the rest.
-        let channel_names: Vec<&str> = policies.iter().map(|(policy, _)| policy.name.as_str()).collect();
+        let channel_names: Vec<&str> = policies.iter().map(|policy| policy.name.as_str()).collect();
         match time_until_next_due(pool, &channel_names).await?.filter(|_| clock_advances < MAX_CLOCK_ADVANCES) {
             Some(due_in) => {
                 // A delivery that is due already may wait for a probe, which comes each second.
@@ -163,7 +165,9 @@ fn simulate_attempt(
     };
     attempts.push(TestAttempt { delivery: lease.delivery.clone(), number: lease.attempt, outcome });
     // Without chance, each wait is as long as it can be.
-    lease.ended(backoff.verdict(outcome, lease.attempt_since_retry, &Jitter::from_fn(|| 0.0)))
+    let verdict = backoff.verdict(outcome, lease.attempt_since_retry, &Jitter::from_fn(|| 0.0));
+    let limits = WaitLimits { time_left: Some(lease.time_left(policy.max_age)), ..WaitLimits::default() };
+    lease.ended(limits.apply(verdict))
 }
 
 /// How long until the next delivery is due, or the next owner may go on. `None` if nothing is pending.

@@ -1,13 +1,16 @@
 //! The interface between channels and the host's own tables: traits, ids and events. The reference domain in
 //! [`identity`](crate::identity) implements it.
+//!
+//! A host implements these traits if it records events about accounts in its own tables. A host that only calls
+//! [`Postrider::send`] does not need them.
+//!
+#![doc = embed_link!("Postrider::send")]
 
 use async_trait::async_trait;
 use sqlx::PgConnection;
 
-#[doc(hidden)]
-pub mod events;
-#[doc(hidden)]
-pub mod ids;
+pub(crate) mod events;
+pub(crate) mod ids;
 mod logout;
 mod mail;
 mod provisioning;

@@ -7,9 +7,9 @@ use base64::Engine;
 use base64::prelude::{BASE64_STANDARD_NO_PAD, BASE64_URL_SAFE_NO_PAD};
 
 use super::LinkKey;
-use crate::keys::hex;
 use crate::keys::signing::write_private_file;
-use crate::keys::text_file::{self, TextProblem, describe_io_error, only_line, shown};
+use crate::keys::text_file::reading::{self, only_line};
+use crate::keys::text_file::{self, TextProblem, describe_io_error, shown};
 
 /// The longest key file, in bytes.
 const MAX_FILE_BYTES: u64 = 4096;
@@ -86,7 +86,7 @@ impl LinkKey {
 
     /// Returns the **secret** as one line of hex digits, for a file that only its owner can read.
     pub fn to_text(&self) -> String {
-        hex(&self.0) + "\n"
+        hex::encode(&self.0) + "\n"
     }
 
     /// Writes the **secret** to a new file that only its owner can read and write (mode 0600). Blocks until the file is
@@ -105,7 +105,7 @@ fn error_with_path(path: &Path) -> impl Fn(LinkKeyProblem) -> LinkKeyError {
 }
 
 fn read_key_text(path: &Path) -> Result<String, LinkKeyProblem> {
-    text_file::read(path, MAX_FILE_BYTES).map_err(|error| match error.problem {
+    reading::read(path, MAX_FILE_BYTES).map_err(|error| match error.problem {
         TextProblem::Unreadable(kind) => LinkKeyProblem::Unreadable(kind),
         TextProblem::TooLarge(_) => LinkKeyProblem::TooLarge,
         _ => LinkKeyProblem::NotHexNorBase64,
@@ -114,13 +114,7 @@ fn read_key_text(path: &Path) -> Result<String, LinkKeyProblem> {
 
 /// Decodes hex digits or base64. An odd number of hex digits is a cut-off key and not base64.
 fn decode_secret(line: &str) -> Option<Vec<u8>> {
-    if line.bytes().all(|byte| byte.is_ascii_hexdigit()) { from_hex(line) } else { from_base64(line) }
-}
-
-fn from_hex(line: &str) -> Option<Vec<u8>> {
-    let digits: Vec<u8> = line.chars().filter_map(|digit| digit.to_digit(16)).map(|value| value as u8).collect();
-    let whole = digits.len().is_multiple_of(2);
-    whole.then(|| digits.chunks_exact(2).map(|pair| pair.iter().fold(0, |byte, digit| byte << 4 | digit)).collect())
+    if line.bytes().all(|byte| byte.is_ascii_hexdigit()) { hex::decode(line).ok() } else { from_base64(line) }
 }
 
 fn from_base64(line: &str) -> Option<Vec<u8>> {

@@ -1,4 +1,9 @@
 //! A secret that the tokens of links or the secrets of webhooks are derived from.
+//!
+//! A host needs it only to generate such a key in code, for example in a test. [`Settings`] take the key as a file or
+//! as text.
+//!
+#![doc = embed_link!("Settings")]
 
 mod file;
 
@@ -7,7 +12,6 @@ use std::fmt;
 use aws_lc_rs::hkdf::{HKDF_SHA256, Prk, Salt};
 
 pub use self::file::{LinkKeyError, LinkKeyProblem};
-use crate::keys::hex;
 use crate::keys::signing::CryptographyFailed;
 
 const MIN_SECRET_BYTES: usize = 32;
@@ -48,7 +52,7 @@ impl fmt::Debug for LinkKey {
 
 /// Names a key by the first bytes of a value that was derived from it for nothing else.
 pub(crate) fn fingerprint(derived: &[u8]) -> String {
-    hex(derived).chars().take(12).collect()
+    hex::encode(derived).chars().take(12).collect()
 }
 
 /// Derives the key for the purpose that `info` names (RFC 5869 2.3).

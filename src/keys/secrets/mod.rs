@@ -1,5 +1,8 @@
 //! Secrets by reference. Rows store only the name of a secret, and [`Secrets`] returns its value when a send needs it.
 //!
+//! A host needs this module only if it builds the channels for SCIM or security events by hand, for example to read
+//! their secrets from a vault.
+//!
 //! A reference has the form `kind:name`. [`LocalSecrets`] supports two kinds and reads only files and variables that
 //! are meant for it. A person who can write a reference can therefore not read other files or variables of the process.
 
@@ -14,7 +17,7 @@ use std::str::FromStr;
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use hyper::header::HeaderValue;
 
-use crate::keys::text_file::{self, TextFileError, TextProblem};
+use crate::keys::text_file::{TextFileError, TextProblem, reading};
 
 /// The prefix of the environment variables that hold secrets.
 const VARIABLE_PREFIX: &str = "POSTRIDER_SECRET_";
@@ -180,7 +183,7 @@ impl Secrets for LocalSecrets {
 /// # Errors
 /// The file cannot be read, is empty or too long, or has several lines or a control character.
 pub(crate) fn read_line(file: &Path) -> Result<String, SecretError> {
-    text_file::read_line(file, MAX_SECRET_BYTES).map_err(|error| SecretError::Unreadable(to_io_error(error)))
+    reading::read_line(file, MAX_SECRET_BYTES).map_err(|error| SecretError::Unreadable(to_io_error(error)))
 }
 
 /// The error as the standard library's, so that its cause can be told apart.

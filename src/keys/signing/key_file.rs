@@ -14,9 +14,8 @@ use pem::Pem;
 use super::SigningKey;
 use super::keys::PrivateKey;
 use crate::keys::text_file::pem::parse_sections;
-use crate::keys::text_file::{
-    TextProblem, decode_lossy, describe_io_error, read_bytes, shown, warn_if_others_can_read,
-};
+use crate::keys::text_file::reading::read_bytes;
+use crate::keys::text_file::{TextProblem, describe_io_error, shown, warn_if_others_can_read};
 
 /// The longest key file, in bytes. An RSA key of 8192 bits takes 6.4 KB.
 const MAX_FILE_BYTES: u64 = 64 * 1024;
@@ -147,7 +146,8 @@ fn read_key_text(path: &Path) -> Result<String, KeyProblem> {
         TextProblem::Unreadable(kind) => KeyProblem::Unreadable(kind),
         _ => KeyProblem::TooLarge,
     })?;
-    Ok(decode_lossy(&bytes))
+    // Malformed characters are replaced, because a key may have a name in Latin-1 above it.
+    Ok(encoding_rs::UTF_8.decode(&bytes).0.into_owned())
 }
 
 /// Writes a secret to a new file that only its owner can read and write, and waits until it is on disk. An existing

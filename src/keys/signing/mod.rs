@@ -1,10 +1,15 @@
 //! Signs tokens: the private keys and the published key set.
 //!
+//! A host needs this module to generate a key, to choose a client's [`SigningAlgorithm`], or to build a channel by
+//! hand. Otherwise [`Settings::signing_keys`] is enough.
+//!
 //! Tokens are JSON Web Signatures in compact form (RFC 7515 7.1). Postrider signs them with aws-lc-rs directly, so they
 //! do not depend on a cryptography provider that the host installs for its whole process. A key is parsed and checked
 //! once, when it is loaded, because the check of an RSA key takes as long as several signatures.
 //!
 //! The module reads and writes key files, does no other I/O and never reads a clock.
+//!
+#![doc = embed_link!("Settings::signing_keys")]
 
 mod algorithm;
 mod jwk;

@@ -10,6 +10,7 @@ const MAX_FILE_NAME_WORD_LEN: usize = 24;
 /// A random text of 43 characters has about 18 switches, and `ed25519_pkcs8.pem` has 2.
 const MAX_CHAR_CLASS_SWITCHES: usize = 4;
 /// 32 bytes in base64.
+#[cfg(feature = "embed")]
 const MIN_BASE64_KEY_LEN: usize = 43;
 
 /// Returns the path as an error or a log line may show it.
@@ -29,8 +30,8 @@ pub fn shown(path: &Path) -> PathBuf {
 
 /// Tells a key in base64 without padding from the path of a missing file, which must not pass for a key that anyone can
 /// guess. Blocks while it looks for the first folder. `tests/data/unpadded_keys.json` has the cases.
-#[doc(hidden)]
-pub fn is_random_base64(text: &str) -> bool {
+#[cfg(feature = "embed")]
+pub(crate) fn is_random_base64(text: &str) -> bool {
     let folder = text.trim_start_matches('/').split_once('/').and_then(|(_, rest)| text.strip_suffix(rest));
     // In random text, each is about two fifths of the length.
     let counts = [

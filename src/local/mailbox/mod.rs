@@ -1,4 +1,6 @@
 //! A mail server that keeps every message in memory.
+//!
+//! A host needs it only in tests, to read the mail that Postrider has sent.
 
 mod received;
 

@@ -1,6 +1,8 @@
 //! Runs a private PostgreSQL for the process that needs it, so that you can try Postrider without a server or an
 //! administrator.
 //!
+//! A host needs it only for examples and tests that have no database server.
+//!
 //! Needs the feature `cli`.
 //!
 //! Guarantees:

@@ -1,4 +1,7 @@
 //! Metadata that a host adds to a delivery for operators to read.
+//!
+//! A host needs it only for a [`Channel`](crate::Channel) of its own, or to call
+//! [`set_metadata`](crate::queue::set_metadata).
 
 use serde::Serialize;
 use serde_json::Value;

@@ -1,5 +1,7 @@
 //! The deliveries that a channel makes of an event, before they are recorded with it. The SQL function
 //! `postrider.record_delivery` has the same limits.
+//!
+//! A host needs this module only for a [`Channel`](crate::Channel) of its own.
 
 pub mod metadata;
 
@@ -20,6 +22,7 @@ pub const MAX_DESTINATION_BYTES: usize = 8192;
 /// The reason that a delivery cannot be recorded. It is found before any SQL runs, so the caller's transaction can
 /// continue.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum InvalidDelivery {
     /// The payload is too large.
     #[error("payload has {got} bytes of JSON, more than the limit of {limit}")]
@@ -58,39 +61,33 @@ pub enum InvalidDelivery {
         /// The name of the field.
         field: &'static str,
     },
-    /// A text is too long, or the field `delay` reaches the delivery's own maximum age.
-    #[error("{}", format_too_long(.field, *.got, *.limit))]
+    /// A text is too long.
+    #[error("{field} has {got} bytes, more than the limit of {limit}")]
     TooLong {
         /// The name of the field.
         field: &'static str,
-        /// The text's size in bytes, or the delay in seconds.
+        /// The text's size in bytes.
         got: usize,
-        /// The limit.
+        /// The limit in bytes.
         limit: usize,
+    },
+    /// The delay reaches the delivery's own maximum age.
+    #[error(
+        "the delay of {} s reaches the maximum age of {} s, so the delivery would never be sent; its own maximum age \
+         counts from the recording, so add the delay to it, or leave it out",
+        .delay.as_secs(),
+        .max_age.as_secs()
+    )]
+    DelayTooLong {
+        /// The delay.
+        delay: Duration,
+        /// The delivery's own maximum age.
+        max_age: Duration,
     },
 }
 
-const DELAY_FIELD_NAME: &str = "delay";
 /// A delivery with a delay of ten years is not meant to be sent. It waits to be fetched.
 const MIN_DELAY_TO_BE_FETCHED: Duration = Duration::from_secs(3600 * 86_400);
-
-impl InvalidDelivery {
-    /// Hosts may match all variants, so this case cannot have one of its own.
-    pub(crate) fn delay_reaches_max_age(delay: Duration, max_age: Duration) -> Self {
-        let [got, limit] = [delay, max_age].map(|time| usize::try_from(time.as_secs()).unwrap_or(usize::MAX));
-        Self::TooLong { field: DELAY_FIELD_NAME, got, limit }
-    }
-}
-
-fn format_too_long(field: &str, got: usize, limit: usize) -> String {
-    match field {
-        DELAY_FIELD_NAME => format!(
-            "the delay of {got} s reaches the maximum age of {limit} s, so the delivery would never be sent; its own \
-             maximum age counts from the recording, so add the delay to it, or leave it out"
-        ),
-        _ => format!("{field} has {got} bytes, more than the limit of {limit}"),
-    }
-}
 
 /// One message to one destination, before it is recorded.
 #[derive(Clone, PartialEq, Eq)]

@@ -252,7 +252,7 @@ impl AttemptError {
                 (kind_message_for_mail.unwrap_or(reason_meaning(reason)), party_of_kind)
             }
             Err(_) => {
-                // No meaning is stored for these kinds if a replica of an earlier release has declared the channel.
+                // A channel's stored declaration may be older than these kinds, and then has no meaning for them.
                 let meaning = self.meaning.as_deref().or_else(|| KindTrait::NotSent.meaning_of(&self.error));
                 let meaning = meaning.or_else(|| KindTrait::OtherDirectory.meaning_of(&self.error));
                 (meaning.unwrap_or(&self.error), party_of_kind)

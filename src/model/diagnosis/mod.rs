@@ -30,7 +30,7 @@ pub(crate) use self::restore::{
 };
 pub(crate) use self::rule::{DeliveryGroup, DeliveryState, Finding, MAX_NORMAL_REPLY_TIME, OwnerRestrictions};
 pub(crate) use self::serving::{CANNOT_SEND_MESSAGE, SEND_OFF_FLAG, UnservedCause, with_variables};
-pub use self::serving::{UnservedChannel, how_to_send, how_to_serve};
+pub use self::serving::{UnservedChannel, how_to_serve};
 #[cfg(any(feature = "embed", feature = "http"))]
 pub(crate) use self::test_result::{describe_for_customer, describe_test_error};
 use super::hold::HoldKind;

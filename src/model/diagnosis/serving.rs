@@ -26,7 +26,6 @@ pub(crate) fn with_variables(text: &str) -> String {
 }
 
 /// Says how to start a process that sends in `channel`.
-#[doc(hidden)]
 pub fn how_to_serve(channel: &str) -> String {
     let flags = match channel {
         names::BACKCHANNEL_LOGOUT => "--issuer and --signing-key",
@@ -83,13 +82,4 @@ impl UnservedChannel {
             cause => cause.next_step(channel),
         }
     }
-}
-
-/// Like [`how_to_serve`], if [`why_unserved`](crate::queue::Replicas::why_unserved) has given the reason `why`.
-// The released signature has only the sentence. No other code reads the cause from it.
-#[doc(hidden)]
-pub fn how_to_send(channel: &str, why: &str) -> String {
-    let phrases = [(CANNOT_SEND_MESSAGE, UnservedCause::DatabaseFault), (SEND_OFF_FLAG, UnservedCause::SwitchedOff)];
-    let found = phrases.into_iter().find(|(phrase, _)| why.contains(phrase));
-    found.map_or(UnservedCause::NoSender, |(_, cause)| cause).next_step(channel)
 }

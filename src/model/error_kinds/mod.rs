@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 
 use postrider_actors::{ErrorKind, Reason};
 
-/// Makes a row for each variant of [`Reason`]. A variant without a row fails the build.
+/// Makes a row for each variant of [`Reason`]. A variant without a row fails a test.
 macro_rules! engine_kinds {
     ($($variant:ident = $name:literal: $fault:ident [$($traits:ident),*], $text:expr $(, $field:ident: $value:literal)*;)*) => {
         pub(super) const ENGINE_ROWS: &[KindRow] = &[$(KindRow {
@@ -18,7 +18,7 @@ macro_rules! engine_kinds {
         pub(crate) fn reason_meaning(reason: Reason) -> &'static str {
             match reason {
                 $(Reason::$variant => $text,)*
-                Reason::Code(_) => meaning_from_engine(reason),
+                _ => meaning_from_engine(reason),
             }
         }
     };
@@ -162,10 +162,12 @@ impl KindRow {
 
 /// The meaning of a status code, or of a kind that carries its own.
 const fn meaning_from_engine(reason: Reason) -> &'static str {
-    if let Reason::Code(code) = reason
-        && let Some(kind) = code.kind()
-    {
-        return kind.meaning();
+    match reason {
+        Reason::Declared(kind) => kind.meaning(),
+        Reason::Code(code) => match code.kind() {
+            Some(kind) => kind.meaning(),
+            None => "the receiver answered",
+        },
+        _ => "the attempt failed",
     }
-    "the receiver answered"
 }

@@ -235,7 +235,7 @@ channel_kinds! {
     // 400 can also mean that the client could not end the session (OIDC Back-Channel Logout 1.0, 2.8).
     PROBABLY_LOGGED_OUT = "probably_logged_out" in [Logout]: Peer [Refusal, OneAccount],
         "probably logged out already, because the client refused a repeat of a token whose first answer was lost";
-    // Only replicas up to 0.9.0 store this.
+    // Only stored rows of releases up to 0.9.0 have this.
     WAITING_TO_SIGN = "waiting_to_sign" in [Logout, Ssf]: Service [Routine],
         "the replica is busy signing other tokens; if this lasts, give it more cores and worker threads, or a \
          shorter RSA key";
@@ -248,6 +248,8 @@ channel_kinds! {
     // SCIM.
     WAITING_FOR_MEMBERS = "waiting_for_members" in [Scim]: Peer [Routine],
         "the group waits until the destination has its new members";
+    APPLYING_GROUPS = "applying_groups" in [Scim]: Peer [Routine],
+        "Postrider is recording the changes of the people who gain or lose access by the destination's groups";
     WAITING_FOR_NAME = "waiting_for_name" in [Scim]: Peer [Routine],
         "another account or group still has the name or address at the destination, and a delivery that changes that \
          is on its way";
@@ -298,6 +300,8 @@ channel_kinds! {
          account is disabled";
     NOT_A_RECIPIENT = "not_a_recipient" in [Mail]: Peer [NotSent],
         "the account is disabled, has opted out or no longer has a verified address";
+    GROUPS_APPLIED = "groups_applied" in [Scim]: Peer [NotSent],
+        "the destination's new groups are applied, and each person or group that changes has a delivery of its own";
     UP_TO_DATE = "up_to_date" in [Scim]: Peer [NotSent],
         "nothing had changed since the destination's last update";
 }

@@ -26,8 +26,9 @@ fn kinds_made_in(path: &Path) -> Vec<String> {
 #[test]
 fn no_kind_is_made_without_a_row() {
     assert_eq!(kinds_made_in(&in_repository("src")), [""; 0], "move these to src/model/error_kinds/table.rs");
-    let of_engine = kinds_made_in(&in_repository("actors/src"));
+    let mut of_engine = kinds_made_in(&in_repository("actors/src"));
     assert!(!of_engine.is_empty());
+    of_engine.extend(postrider_actors::internal::stored_reason_names().map(String::from));
     for name in of_engine {
         assert!(KindRow::find(&name).is_some(), "{name} has no row");
     }

@@ -56,7 +56,7 @@ impl FromStr for Moment {
 
     fn from_str(text: &str) -> Result<Self, ParseTimeError> {
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-        match duration::parse_age(text.strip_suffix(" ago").unwrap_or(&text)) {
+        match duration::parse(text.strip_suffix(" ago").unwrap_or(&text)) {
             Ok(before) => return Ok(Self::Ago(before)),
             Err(ParseDurationError::Malformed | ParseDurationError::NoUnit(_)) => {}
             Err(error) => return Err(ParseTimeError::Age(error)),
@@ -153,7 +153,7 @@ mod tests {
             assert_eq!(parse(text), Err(ParseTimeError::YearNotFirst), "{text}");
         }
         assert_eq!(parse("2026-01-31T10:30:00 01:00"), Err(ParseTimeError::NoSign));
-        assert_eq!(parse("3M ago"), Err(ParseTimeError::Age(ParseDurationError::MinutesOrMonths(3))));
+        assert_eq!(parse("3M ago"), Err(ParseTimeError::Age(ParseDurationError::MinutesOrMonths)));
         for text in [
             "",
             "yesterday",

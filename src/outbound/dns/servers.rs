@@ -2,15 +2,14 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Mutex;
-use std::task::Poll;
 use std::time::Duration;
 
+use futures::stream::{FuturesUnordered, StreamExt};
 use hickory_resolver::proto::rr::{Name, RecordType};
 use tokio::time::{Instant, timeout};
 
 use super::cache::Cache;
 use super::query::{AddressRecords, DnsQueryError, NameServer};
-use crate::model::boxed::BoxFuture;
 use crate::model::mutex::IgnorePoison;
 
 /// The limit for one question, over all servers. It leaves some of the 5 s that a connect has.
@@ -33,8 +32,6 @@ pub(crate) struct NameServers {
     fallback: Mutex<Option<(usize, Instant)>>,
     cache: Cache,
 }
-
-type QueryFuture<'a> = BoxFuture<'a, (usize, Result<AddressRecords, DnsQueryError>)>;
 
 impl NameServers {
     pub(super) fn new(addresses: Vec<SocketAddr>) -> Self {
@@ -75,27 +72,26 @@ impl NameServers {
         let first = self.preferred_index();
         let count = self.servers.len();
         let mut turns = (0..count * MAX_QUERIES_PER_SERVER).map(|turn| (first + turn) % count);
-        let mut running: Vec<QueryFuture<'_>> = Vec::new();
+        let mut running = FuturesUnordered::new();
         let mut error = DnsQueryError::Timeout;
         let mut was_silent = false;
 
         loop {
             let turn = turns.next();
             if let Some(server) = turn {
-                running.push(Box::pin(async move { (server, self.servers[server].query(name, kind).await) }));
-            } else if running.is_empty() {
-                return Err(error);
+                running.push(async move { (server, self.servers[server].query(name, kind).await) });
             }
 
             let wait = if turn.is_some() { NEXT_SERVER_DELAY } else { TOTAL_TIMEOUT };
-            match timeout(wait, next_completed(&mut running)).await {
-                Ok((server, Ok(records))) => {
+            match timeout(wait, running.next()).await {
+                Ok(Some((server, Ok(records)))) => {
                     if was_silent && server != first {
                         self.set_preferred(server);
                     }
                     return Ok(records);
                 }
-                Ok((_, Err(new))) => error = new,
+                Ok(Some((_, Err(new)))) => error = new,
+                Ok(None) => return Err(error),
                 Err(_) => was_silent = true,
             }
         }
@@ -121,20 +117,6 @@ impl NameServers {
     fn set_preferred(&self, server: usize) {
         *self.fallback.locked() = Some((server, Instant::now()));
     }
-}
-
-/// Polls all futures and removes the first that ends.
-async fn next_completed<T>(running: &mut Vec<BoxFuture<'_, T>>) -> T {
-    std::future::poll_fn(|context| {
-        for index in 0..running.len() {
-            if let Poll::Ready(ended) = running[index].as_mut().poll(context) {
-                drop(running.swap_remove(index));
-                return Poll::Ready(ended);
-            }
-        }
-        Poll::Pending
-    })
-    .await
 }
 
 #[cfg(test)]

@@ -5,12 +5,13 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use postrider_actors::Verdict;
+use postrider_actors::internal::with_own_report;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::time::{sleep, timeout};
 
 use super::*;
 use crate::model::receiver_signal::ReceiverSignal;
-use crate::outbound::{AddressPolicy, Reply, track_last_request};
+use crate::outbound::{AddressPolicy, Reply};
 
 const ONE_WAY: Duration = Duration::from_millis(25);
 const SEND_TIMEOUT: Duration = Duration::from_secs(10);
@@ -103,12 +104,12 @@ impl World {
     }
 
     async fn attempt(&self) -> ReceiverSignal {
-        let (result, last) = track_last_request(async { timeout(SEND_TIMEOUT, self.post()).await }).await;
+        let (result, last) = with_own_report(async { timeout(SEND_TIMEOUT, self.post()).await }).await;
         let verdict = match result.unwrap_or(Err(Reason::Timeout)) {
             Ok(()) => Verdict::Succeeded,
             Err(reason) => Verdict::Retry { reason, wait: Duration::ZERO, owner_waits: None },
         };
-        ReceiverSignal::from_verdict(&verdict, last.was_sent, last.was_connection_stale)
+        ReceiverSignal::from_verdict(&verdict, last.was_sent == Some(true), last.was_connection_stale)
     }
 
     /// Makes attempts with a gap of so many milliseconds after each.
@@ -137,12 +138,12 @@ async fn a_receiver_that_announces_a_long_limit_needs_one_handshake_a_minute() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_receiver_that_announces_nothing_needs_a_second_handshake_while_the_first_connection_shows_its_limit() {
+async fn the_connection_to_a_receiver_that_announces_nothing_is_closed_after_keep_for() {
     let world = World::new(Server::new(75, IdleEnd::Close, ""));
-    assert_eq!(world.send(1, 10_000).await, Counts { handshakes: 1, failures: 0 });
-    assert_eq!(world.send(1, 3000).await, Counts { handshakes: 1, failures: 0 });
-    assert_eq!(world.open_connections(), 1, "the first one has shown enough");
-    assert_eq!(world.send(5, 10_000).await, Counts { handshakes: 0, failures: 0 });
+    assert_eq!(world.send(3, 3900).await, Counts { handshakes: 1, failures: 0 });
+    assert_eq!(world.send(3, 5000).await, Counts { handshakes: 2, failures: 0 });
+    assert_eq!(world.open_connections(), 0);
+    assert!(world.pool.0.state.locked().by_destination.is_empty());
 }
 
 #[tokio::test(start_paused = true)]
@@ -164,27 +165,6 @@ async fn no_attempt_fails_at_any_gap_around_a_receivers_limit() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_close_counts_for_more_than_keep_for_and_than_an_announcement() {
-    for (seconds, header) in [(2, ""), (10, "Keep-Alive: timeout=75\r\n")] {
-        let world = World::new(Server::new(seconds, IdleEnd::Close, header));
-        world.send(1, seconds * 1000 + 600).await;
-        assert_eq!(world.send(4, seconds * 1000 - 20).await, Counts { handshakes: 4, failures: 0 });
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_limit_of_an_early_close_ends_when_a_connection_stays_open_for_longer() {
-    for (max_idle, gap) in [(4, 3500), (55, 10_000)] {
-        let mut world = World::keeping(max_idle, Server::new(1, IdleEnd::Close, ""));
-        world.send(1, 2000).await;
-
-        world.server = Server::new(75, IdleEnd::Close, "");
-        assert_eq!(world.send(2, gap).await.handshakes, 2);
-        assert_eq!(world.send(3, gap).await.handshakes, 0);
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_forgotten_connection_costs_one_attempt_that_says_nothing_about_the_receiver() {
     for end in [IdleEnd::Reset, IdleEnd::Silence] {
         let world = World::new(Server::new(8, end, "Keep-Alive: timeout=75\r\n"));
@@ -193,39 +173,34 @@ async fn a_forgotten_connection_costs_one_attempt_that_says_nothing_about_the_re
 
         let burst = <[_; 3]>::from(tokio::join!(world.attempt(), world.attempt(), world.attempt()));
         assert_eq!(burst, [ReceiverSignal::NotContacted, ReceiverSignal::Accepted, ReceiverSignal::Accepted]);
-        sleep(Duration::from_secs(9)).await;
-        assert_eq!(world.send(5, 9000).await, Counts { handshakes: 5, failures: 0 });
-        assert_eq!(world.send(5, 3000).await, Counts { handshakes: 1, failures: 0 });
+        assert_eq!(world.send(5, 3000).await.failures, 0);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn connections_are_kept_long_again_an_hour_after_a_failure() {
-    let mut world = World::new(Server::new(8, IdleEnd::Reset, "Keep-Alive: timeout=75\r\n"));
-    world.send(1, 30_000).await;
-    assert_eq!(world.send(1, 3_500_000).await.failures, 1);
-
-    world.server.idle_limit = Duration::from_secs(75);
-    assert_eq!(world.send(10, 10_000).await.handshakes, 10);
-    assert_eq!(world.send(5, 10_000).await.handshakes, 1);
-
-    sleep(Duration::from_secs(56)).await;
-    assert!(world.pool.0.state.locked().by_destination.is_empty());
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_timeout_on_a_busy_connection_still_counts_against_the_receiver() {
-    let server = Server { idle_limit: Duration::from_millis(500), end: IdleEnd::Silence, header: "" };
-    let world = World::new(server);
-    world.send(1, 600).await;
-    assert_eq!(world.attempt().await, ReceiverSignal::Strained);
-}
-
-#[tokio::test(start_paused = true)]
-async fn only_the_first_reset_of_a_busy_connection_is_excused() {
-    let world = World::new(Server { idle_limit: Duration::from_millis(500), end: IdleEnd::Reset, header: "" });
-    for is_excused in [true, false, false] {
+async fn a_timeout_or_a_reset_on_a_busy_connection_counts_against_the_receiver() {
+    let attempt_after_a_short_gap = async |end| {
+        let world = World::new(Server { idle_limit: Duration::from_millis(500), end, header: "" });
         world.send(1, 600).await;
-        assert_eq!(world.attempt().await == ReceiverSignal::NotContacted, is_excused);
+        world.attempt().await
+    };
+
+    assert_eq!(attempt_after_a_short_gap(IdleEnd::Silence).await, ReceiverSignal::Strained);
+    assert_ne!(attempt_after_a_short_gap(IdleEnd::Reset).await, ReceiverSignal::NotContacted);
+}
+
+#[test]
+fn the_shortest_valid_timeout_of_keep_alive_counts_with_a_margin() {
+    let limit = |lines: &[&str]| {
+        let headers = lines.iter().map(|line| ("keep-alive".parse().unwrap(), line.parse().unwrap())).collect();
+        announced_limit(&headers).map(|limit| limit.as_millis())
+    };
+
+    assert_eq!(limit(&["timeout=5, max=100"]), Some(4000));
+    assert_eq!(limit(&["max=3 , Timeout = \"75\""]), Some(74_000));
+    assert_eq!(limit(&["timeout=60", "timeout=1"]), Some(500));
+    assert_eq!(limit(&["timeout=0"]), Some(0));
+    for unusable in ["", "max=5", "timeout", "timeout=-1", "timeout=soon", "timeout=99999999999999999999"] {
+        assert_eq!(limit(&[unusable]), None, "{unusable}");
     }
 }

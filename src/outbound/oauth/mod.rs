@@ -13,14 +13,13 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use postrider_actors::Reason;
+use postrider_actors::internal::with_own_report;
 use tokio::time::{Instant, timeout_at};
 
 pub(crate) use self::cache::{AccessToken, FETCH_RETRY_DELAY};
 use self::cache::{CacheDecision, TokenCache};
 pub(crate) use self::options::ClientOptions;
 pub(crate) use self::protocol::{ClientAuthentication, IssuedToken, TokenError, build_request, read_response};
-use super::track_last_request;
-use crate::model::cause::ErrorCause;
 use crate::model::mutex::IgnorePoison;
 
 /// A renewal delays a message that the old token could send, so it gets less time than a first fetch.
@@ -68,13 +67,12 @@ impl TokenSource {
         };
 
         // The history of an attempt must not show the issuer's status or certificate as the receiver's.
-        let (fetched, request) = track_last_request(fetch_by_either_method(&mut authentication, deadline, fetch)).await;
+        let (fetched, request) = with_own_report(fetch_by_either_method(&mut authentication, deadline, fetch)).await;
         match fetched {
             Ok(issued) => Ok(self.cache.locked().store_token(issued, began, Instant::now())),
             Err(reason) => {
                 let issuer = self.options.token_url.host_str();
-                let cause = request.cause.map(ErrorCause::as_str);
-                tracing::warn!(issuer, %reason, cause, "cannot get an access token from the token issuer");
+                tracing::warn!(issuer, %reason, cause = request.cause, "cannot get an access token from the token issuer");
                 self.cache.locked().store_failure(TokenError::from_reason(reason), Instant::now())
             }
         }

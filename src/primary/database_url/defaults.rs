@@ -29,15 +29,6 @@ pub(super) fn add_user_and_database(parameters: &mut Parameters) {
 
 /// The folder with the socket of this port. `None` means TCP. sqlx looks only for the socket of the default port.
 pub(super) fn find_socket_folder(options: &PgConnectOptions) -> Option<&'static str> {
-    let folder_of = |port: u16| {
-        SOCKET_FOLDERS.into_iter().find(|folder| Path::new(folder).join(format!(".s.PGSQL.{port}")).exists())
-    };
-    // Earlier releases used TCP unless the default port had a socket. Debian admits only the system's user through a
-    // socket, so another user's login would stop working.
-    let used_tcp_before = folder_of(PgConnectOptions::new_without_pgpass().get_port()).is_none();
-    let is_system_user = whoami::username().is_ok_and(|name| name == options.get_username());
-    if used_tcp_before && !is_system_user {
-        return None;
-    }
-    folder_of(options.get_port())
+    let socket = format!(".s.PGSQL.{}", options.get_port());
+    SOCKET_FOLDERS.into_iter().find(|folder| Path::new(folder).join(&socket).exists())
 }

@@ -20,22 +20,9 @@ pub(super) fn add_password(options: PgConnectOptions, name: &str, parameters: &P
 
     // libpq calls its default folder `localhost`. Which folder that is depends on its build.
     let names = [name, if SOCKET_FOLDERS.contains(&name) { LOCALHOST } else { name }];
-    let Some(password) = find_password(&names, &options) else { return options };
-
-    // Earlier releases logged in with the line that sqlx finds, so that line still counts first.
-    let sqlx_name = options.get_host();
-    let found_by_sqlx = if given.is_none() { find_password(&[sqlx_name], &options) } else { None };
-    match found_by_sqlx {
-        None => options.password(&password),
-        Some(found) if found == password => options,
-        Some(_) => {
-            tracing::warn!(
-                "the password file has different passwords for the hosts {name} and {sqlx_name}, and the second is \
-                 used; if the login fails, set PGPASSFILE to a file with only the right line"
-            );
-            options
-        }
-    }
+    // This replaces the password that sqlx has found under its own name for the host.
+    let password = find_password(&names, &options).unwrap_or_default();
+    options.password(&password)
 }
 
 /// The password of the first line that matches the login and one of the host's names.

@@ -50,7 +50,7 @@ impl TlsSettings {
             match (key.as_str(), value.as_str()) {
                 ("sslmode" | "ssl-mode", _) => mode = Some(value),
                 ("sslrootcert" | "ssl-root-cert" | "ssl-ca", _) => roots = Some(value),
-                // libpq lets these replace a stricter mode. Earlier releases kept that mode, and so does this one.
+                // libpq lets these replace a stricter mode. Keeping that mode is safer.
                 ("ssl", "true") | ("requiressl", "1") => {
                     mode = mode.filter(|mode| mode.starts_with("verify-")).or(Some("require".into()));
                 }

@@ -80,8 +80,7 @@ fn split_address(address: &str) -> Result<(&str, &str), UrlError> {
     split.filter(is_valid).ok_or_else(|| malformed_url_error("is not a URL, because a host or a port is not valid"))
 }
 
-/// sqlx and earlier releases read `+` as a space. That still holds, except in a password, and in options that libpq can
-/// read.
+/// URL builders write a space as `+`, so it counts as one, except in a password and in options that libpq can read.
 fn has_plus_for_space(key: &str, value: &str) -> bool {
     match key {
         "password" => false,

@@ -22,14 +22,13 @@ with channel as materialized (
                or exists (select from postrider.postponed_cancels) as has_postponed),
 
 -- 2. Find and lock the candidates. A due delivery that still has a claim token is one whose lease ran out. If an earlier
--- lease ran out too, it is a suspect. A delivery that is `parked` and not `claimable` is left from 0.1.0: see upkeep/unpark.rs.
+-- lease ran out too, it is a suspect.
 found as (
     -- The longest due of each share.
-   (select first.ctid, first.ready_at, first.event_id, first.is_suspect, first.owner
+   (select first.ctid, first.ready_at, first.event_id, first.is_suspect
       from unnest($8::text[], $9::bigint[], $10::timestamptz[], $11::boolean[]) as s (owner, most, ready_from, is_allowed)
      cross join lateral (
-           select d.ctid, d.ready_at, d.event_id, d.claim_token is not null and d.lapsed_leases > 0 as is_suspect,
-                  case when {direct} then d.owner end as owner
+           select d.ctid, d.ready_at, d.event_id, d.claim_token is not null and d.lapsed_leases > 0 as is_suspect
              from postrider.deliveries d
             -- Planner hint: each branch repeats the condition of its index, deliveries_ready or deliveries_due.
             where case when {by_owner}
@@ -82,7 +81,7 @@ found as (
      limit $7)
      union all
     -- The deliveries that need no turn.
-    select listed.ctid, listed.ready_at, listed.event_id, false, null
+    select listed.ctid, listed.ready_at, listed.event_id, false
       from (select d.ctid, d.ready_at, d.event_id
               from postrider.deliveries d
              where {listed} and d.id = any ($12::uuid[]) and (select not channel.is_held from channel)
@@ -99,7 +98,7 @@ found as (
 -- 3. Mark the singles, which are the suspects and the large deliveries. A claim takes only the longest due of them,
 -- and `ctid` breaks a tie.
 due as materialized (
-    select f.ctid, f.ready_at, f.owner,
+    select f.ctid, f.ready_at,
            f.is_suspect or ({for_mail} and (
                select octet_length(b.content) > $13 from postrider.bodies b where b.id = f.event_id) is true) as is_single
       from found f),
@@ -129,8 +128,6 @@ claimed as (
             where not due.is_single
                or not exists (select from due other
                                where other.is_single and (other.ready_at, other.ctid) < (due.ready_at, due.ctid))))
-       -- A direct lease takes all candidates or none: see scheduler/direct.rs.
-       and (not {direct} or (select count(*) < $7 and pg_catalog.count(distinct due.owner collate "C") = count(*) from due))
        -- A newer delivery has replaced it: see postponed_cancels.rs.
        and (d.dedup_key is null or not exists (select from postrider.postponed_cancels c where c.delivery = d.id))
  returning d.claim_token, d.id, d.owner, d.subject, d.ordering_key, d.destination, d.payload::text as payload,
@@ -146,12 +143,10 @@ claimed as (
            -- An earlier attempt may have reached the receiver.
            {for_mail} and (d.lapsed_leases > 0 or array_to_string(d.history, ' ') ~ 'smtp_unanswered|sender_died') is true
                as was_unanswered,
-           d.last_error is not null as has_error, d.event_id, d.metadata ->> 'delay_seconds' as delay_seconds,
-           {owner_details} as owner_details)
+           d.last_error is not null as has_error, d.event_id, d.metadata ->> 'delay_seconds' as delay_seconds)
 
 -- 5. Return the state of the channel beside each lease, or alone if there is no lease.
 select beside.has_lanes, beside.has_postponed, beside.singles_left, beside.server, claimed.*, beside.searched_at,
-       {direct} and claimed.id is null and exists (select from due) as needs_turns,
        -- Without a standby or an ordering key, the commit need not wait for the disk. This is evaluated once.
        (select set_config('synchronous_commit', 'off', true)
          where current_setting('synchronous_standby_names') = ''
@@ -183,8 +178,5 @@ select beside.has_lanes, beside.has_postponed, beside.singles_left, beside.serve
 --
 -- The words in braces become true or false, so that PostgreSQL leaves the unused conditions out of its plan.
 -- by_owner    each share is one owner's. Otherwise there is one share, of the whole channel
--- direct      the whole channel's candidates are leased only if they are fewer than $7, and each has another owner
 -- listed      $12 is not empty
 -- for_mail    this is a mail channel. Otherwise $13 and $14 are null
---
--- owner_details becomes the channel's own expression in a direct lease, and otherwise null: see owner_details.rs.

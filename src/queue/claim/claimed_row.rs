@@ -1,5 +1,6 @@
 //! Reads the columns that `claim.sql` and the handover of `go_on.sql` return, and makes a lease of them.
 
+use chrono::{DateTime, Utc};
 use postrider_actors::{ChannelName, ClaimToken, Delivery, DeliveryId, Lease};
 use sqlx::Row;
 use sqlx::postgres::PgRow;
@@ -32,19 +33,17 @@ pub(in crate::queue) fn read_claimed_delivery(
         claimed_at: row.try_get(first + 11)?,
         is_suspect: row.try_get(first + 12)?,
         age: from_micros(row.try_get(first + 13)?),
-        expires_at: row.try_get(first + 14)?,
-        ..ClaimedRowFacts::default()
+        body_bytes: 0,
     };
+    let expires_at: Option<DateTime<Utc>> = row.try_get(first + 14)?;
 
+    let mut lease = Lease::new(delivery, ClaimToken::from_uuid(token));
+    lease.attempt = attempt;
+    lease.attempt_since_retry = attempt.saturating_sub(attempts_at_retry);
+    lease.age = facts.age;
     // The age starts over when a hold ends, so the delivery may have been ready for longer than that.
-    let waited = (facts.claimed_at - facts.ready_at).to_std().unwrap_or_default().min(facts.age);
-    let lease = Lease {
-        token: ClaimToken::from_uuid(token),
-        attempt,
-        attempt_since_retry: attempt.saturating_sub(attempts_at_retry),
-        age: facts.age,
-        waited,
-        delivery,
-    };
+    lease.waited = (facts.claimed_at - facts.ready_at).to_std().unwrap_or_default().min(facts.age);
+    lease.facts.claimed_at = Some(facts.claimed_at.into());
+    lease.facts.own_time_left = expires_at.map(|at| (at - facts.claimed_at).to_std().unwrap_or_default());
     Ok(Some(ClaimedDelivery { lease, facts }))
 }

@@ -18,18 +18,17 @@
 //! let the key's next delivery be sent before the first attempt ends, so the commit waits for the disk. If commits must
 //! wait for a standby, the caller waits for the standby after every claim: see [`standby`](super::standby).
 
-use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
-use std::time::Instant;
 
 use chrono::{DateTime, Utc};
+use postrider_actors::internal::ClaimFacts;
 use sqlx::postgres::PgRow;
 use sqlx::{AssertSqlSafe, PgConnection, Row};
 
 use crate::queue::claim::give_back::TokenMark;
 use crate::queue::claim::{ClaimContext, claimed_row};
 use crate::queue::rows::interval;
-use crate::queue::scheduler::{ChannelFacts, ClaimedRowFacts, LARGE_BODY_BYTES, LeaseRequest, LeaseResult};
+use crate::queue::scheduler::{ChannelFacts, LARGE_BODY_BYTES, LeaseRequest, LeaseResult};
 
 /// The positions of the first columns of the result. Reading by position is much faster than by name.
 mod column {
@@ -51,10 +50,7 @@ pub(super) async fn lease_due_deliveries(
     let slots: Vec<_> = request.shares.iter().map(|share| i64::from(share.slots)).collect();
     let ready_from: Vec<_> = request.shares.iter().map(|share| share.from).collect();
     let are_allowed: Vec<_> = request.shares.iter().map(|share| share.is_allowed).collect();
-    // A direct lease has no search for owners before it. It also returns their details, such as a webhook's endpoint.
-    let owner_details_sql = context.state.policy.owner_details_sql.filter(|_| request.is_direct);
-    let sent_at = Instant::now();
-    let rows = sqlx::query(AssertSqlSafe(context.state.claim_sql.get_or_build(request, owner_details_sql)))
+    let rows = sqlx::query(AssertSqlSafe(context.state.claim_sql.get_or_build(request)))
         .bind(context.channel.as_str()) // $1
         .bind(interval(context.lease)) // $2
         .bind(request.suspect.map(|(delivery, _)| delivery.as_uuid())) // $3
@@ -87,29 +83,22 @@ pub(super) async fn lease_due_deliveries(
     }
 
     let mut claimed = Vec::with_capacity(rows.len());
-    let mut owner_details = HashMap::new();
     for row in &rows {
         let Some(mut delivery) = claimed_row::read_claimed_delivery(row, column::DELIVERY_START, context.channel)?
         else {
             continue;
         };
         if request.is_mail {
-            read_mail_facts(row, &mut delivery.facts)?;
-        }
-        if owner_details_sql.is_some()
-            && let Some(details) = row.try_get("owner_details")?
-        {
-            owner_details.insert(delivery.lease.token, (details, sent_at));
+            read_mail_facts(row, &mut delivery.lease.facts)?;
+            delivery.facts.body_bytes = delivery.lease.facts.body_bytes;
         }
         claimed.push(delivery);
     }
-    context.state.owner_details.replace(owner_details);
 
-    let needs_turns = first_row.try_get("needs_turns")?;
-    Ok(LeaseResult { claimed, facts, singles_left, needs_turns, searched_at: first_row.try_get("searched_at")? })
+    Ok(LeaseResult { claimed, facts, singles_left, searched_at: first_row.try_get("searched_at")? })
 }
 
-fn read_mail_facts(row: &PgRow, facts: &mut ClaimedRowFacts) -> Result<(), sqlx::Error> {
+fn read_mail_facts(row: &PgRow, facts: &mut ClaimFacts) -> Result<(), sqlx::Error> {
     let body_bytes: Option<i32> = row.try_get("body_bytes")?;
     facts.body_bytes = body_bytes.unwrap_or(0);
     facts.was_unanswered = row.try_get("was_unanswered")?;
@@ -120,30 +109,20 @@ fn read_mail_facts(row: &PgRow, facts: &mut ClaimedRowFacts) -> Result<(), sqlx:
     Ok(())
 }
 
-/// The variants of `claim.sql` that one channel has used. Four switches give 16 variants, and each is built only once.
+/// The variants of `claim.sql` that one channel has used. Three switches give eight, and each is built only once.
 #[derive(Debug, Default)]
 pub(in crate::queue) struct ClaimSqlCache {
-    variants: [OnceLock<Arc<str>>; 16],
+    variants: [OnceLock<Arc<str>>; 8],
 }
 
 impl ClaimSqlCache {
-    fn get_or_build(&self, request: &LeaseRequest, owner_details_sql: Option<&str>) -> Arc<str> {
-        let direct = request.is_direct;
+    fn get_or_build(&self, request: &LeaseRequest) -> Arc<str> {
         let by_owner = request.is_by_owner;
         let listed = !request.exempt.is_empty();
         let for_mail = request.is_mail;
-        let variant =
-            8 * usize::from(direct) + 4 * usize::from(by_owner) + 2 * usize::from(listed) + usize::from(for_mail);
+        let variant = 4 * usize::from(by_owner) + 2 * usize::from(listed) + usize::from(for_mail);
         let text = self.variants[variant].get_or_init(|| {
-            format!(
-                include_str!("claim.sql"),
-                owner_details = owner_details_sql.unwrap_or("null::text"),
-                direct = direct,
-                by_owner = by_owner,
-                listed = listed,
-                for_mail = for_mail
-            )
-            .into()
+            format!(include_str!("claim.sql"), by_owner = by_owner, listed = listed, for_mail = for_mail).into()
         });
         Arc::clone(text)
     }

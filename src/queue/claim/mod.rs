@@ -11,7 +11,6 @@
 pub(super) mod claimed_row;
 pub(super) mod due;
 pub(super) mod give_back;
-pub(super) mod owner_details;
 mod postponed_cancels;
 pub(super) mod promise;
 mod renew;

@@ -110,7 +110,6 @@ fn describe_missing_privileges(
 ///
 /// # Errors
 /// [`MissingRights::of`] gives the problem and its repair. Any other error is the database's.
-#[doc(hidden)]
 pub async fn check_function_privileges(connection: &mut PgConnection) -> Result<(), sqlx::Error> {
     let installed = installed_functions(&mut *connection).await?;
     let open: Vec<&str> = installed

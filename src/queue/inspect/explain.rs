@@ -71,35 +71,32 @@ pub async fn read_explanation(
     receipt: &StoredReceipt,
     policies: &[ChannelPolicy],
 ) -> Result<Option<Explanation>, sqlx::Error> {
-    let Some(DeliveryReasons { diagnosis, reasons, expires, now }) =
-        DeliveryReasons::read(connection, id, policies).await?
-    else {
-        return Ok(None);
-    };
+    let Some(own) = DeliveryReasons::read(connection, id, policies).await? else { return Ok(None) };
+    let now = own.now;
 
-    let diagnosis_line = |diagnosis: &Diagnosis, is_about_other| ExplanationLine {
-        text: diagnosis.sentence.clone(),
-        other: None,
-        is_about_other,
-    };
-    let detail_line = |why: &Why, diagnosis: &Diagnosis, is_about_other: bool| {
-        let with_receipt = why.detail_with_receipt(receipt, now).filter(|_| !is_about_other);
-        let text = with_receipt.or_else(|| why.detail_for_diagnosis(diagnosis, now))?;
-        Some(ExplanationLine { text, other: why.other(), is_about_other })
-    };
-
-    // The diagnosis calls a mail due even if it waits for an earlier one. Only `read_wait_details` finds that wait.
-    let is_overruled = diagnosis.label == StateLabel::Due && matches!(reasons[..], [Why::Behind(..)]);
-    let mut lines = Vec::from_iter((!is_overruled).then(|| diagnosis_line(&diagnosis, false)));
-    lines.extend(reasons.iter().filter_map(|why| detail_line(why, &diagnosis, false)));
-    if let Some(other) = reasons.iter().find_map(Why::other)
-        && let Some(other) = DeliveryReasons::read(connection, other, policies).await?
-    {
-        lines.extend((other.diagnosis.sentence != diagnosis.sentence).then(|| diagnosis_line(&other.diagnosis, true)));
-        lines.extend(other.reasons.iter().filter_map(|why| detail_line(why, &other.diagnosis, true)));
+    let mut lines = Vec::new();
+    if !own.waits_for_earlier_mail() {
+        lines.push(ExplanationLine::of_diagnosis(&own.diagnosis));
     }
-    lines.extend(expires.and_then(|why| detail_line(&why, &diagnosis, false)));
-    Ok(Some(Explanation { diagnosis, lines, now }))
+    lines.extend(own.reasons.iter().filter_map(|why| own.detail_line(why, Some(receipt), now)));
+
+    if let Some(other_id) = own.reasons.iter().find_map(Why::other)
+        && let Some(other) = DeliveryReasons::read(connection, other_id, policies).await?
+    {
+        let is_same_diagnosis = other.diagnosis.sentence == own.diagnosis.sentence;
+        let diagnosis = (!is_same_diagnosis).then(|| ExplanationLine::of_diagnosis(&other.diagnosis));
+        let details = other.reasons.iter().filter_map(|why| other.detail_line(why, None, now));
+        lines.extend(diagnosis.into_iter().chain(details).map(|line| ExplanationLine { is_about_other: true, ..line }));
+    }
+
+    lines.extend(own.expires.as_ref().and_then(|why| own.detail_line(why, Some(receipt), now)));
+    Ok(Some(Explanation { diagnosis: own.diagnosis, lines, now }))
+}
+
+impl ExplanationLine {
+    fn of_diagnosis(diagnosis: &Diagnosis) -> Self {
+        Self { text: diagnosis.sentence.clone(), other: None, is_about_other: false }
+    }
 }
 
 struct DeliveryReasons {
@@ -117,7 +114,6 @@ struct WaitDetails {
     max_age_millis: Option<i64>,
     expires_at: Option<DateTime<Utc>>,
     key_rests_until: Option<DateTime<Utc>>,
-    is_in_lane: bool,
     owners_attempts: i64,
     /// The first unfinished delivery of its key, and the number of those before and behind it.
     head: Option<Uuid>,
@@ -127,6 +123,18 @@ struct WaitDetails {
 }
 
 impl DeliveryReasons {
+    /// The diagnosis calls such a mail due, because lists do not pay for the search that finds the earlier one.
+    fn waits_for_earlier_mail(&self) -> bool {
+        self.diagnosis.label == StateLabel::Due && matches!(self.reasons[..], [Why::Behind(..)])
+    }
+
+    /// The line for one reason, unless it adds nothing to the diagnosis.
+    fn detail_line(&self, why: &Why, receipt: Option<&StoredReceipt>, now: DateTime<Utc>) -> Option<ExplanationLine> {
+        let with_receipt = receipt.and_then(|receipt| why.detail_with_receipt(receipt, now));
+        let text = with_receipt.or_else(|| why.detail_for_diagnosis(&self.diagnosis, now))?;
+        Some(ExplanationLine { text, other: why.other(), is_about_other: false })
+    }
+
     fn read<'a>(
         connection: &'a mut PgConnection,
         id: DeliveryId,
@@ -169,7 +177,7 @@ impl DeliveryReasons {
 /// The lease is unknown here, so a mail's wait of 2 s for a new attempt counts as the owner's turn.
 async fn read_wait_details(connection: &mut PgConnection, id: DeliveryId) -> Result<Option<WaitDetails>, sqlx::Error> {
     let details = sqlx::query_as(concat!(
-        "select pg_catalog.statement_timestamp() as now, w.attempt, w.expires_at, w.parked and not w.claimable as is_in_lane,
+        "select pg_catalog.statement_timestamp() as now, w.attempt, w.expires_at,
                 (select a from postrider.age_start(since => w.status_since, channel => w.channel, owner => w.owner) a) as ages_from,
                 (select (extract(epoch from c.max_age) * 1000)::bigint from postrider.channels c where c.name = w.channel) as max_age_millis,
                 (select o.held_until from postrider.delivery_orderings o
@@ -251,7 +259,7 @@ fn build_reasons(finding: &Finding, details: &WaitDetails, has_expired: bool) ->
         if let Some(earlier) = details.earlier_mail.filter(|_| !has_expired) {
             return waits_behind(earlier, 1);
         }
-        let takes_turns = details.owners_attempts > 0 || details.is_in_lane || restrictions.turn_at > Some(details.now);
+        let takes_turns = details.owners_attempts > 0 || restrictions.turn_at > Some(details.now);
         reasons.push(if takes_turns { Why::OwnersTurn(details.owners_attempts) } else { Why::Due(due_at) });
     }
 

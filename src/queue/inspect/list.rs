@@ -87,8 +87,7 @@ macro_rules! waits_in_lane {
     () => {
         concat! {
             "(d.status = 'pending' and d.claim_token is null
-              and case when not d.claimable then d.parked
-                       else d.due_at <= pg_catalog.statement_timestamp() and ", is_paced!("d.channel", "d.owner"), " end)"
+              and d.claimable and d.due_at <= pg_catalog.statement_timestamp() and ", is_paced!("d.channel", "d.owner"), ")"
         }
     };
 }

@@ -37,7 +37,7 @@ pub fn ago(at: DateTime<Utc>, now: DateTime<Utc>) -> String {
 }
 
 /// Writes a length of time in its largest suitable unit. A negative length, from a clock that was set back, is zero.
-pub(crate) fn format_duration(delta: TimeDelta) -> String {
+pub fn format_duration(delta: TimeDelta) -> String {
     let seconds = delta.num_seconds().max(0);
     match seconds {
         0..120 => format!("{seconds}s"),

@@ -1,10 +1,10 @@
-//! Lists the recorded actions of operators, and describes each action in words.
+//! Describes the recorded actions of operators in words.
 
 use std::collections::BTreeSet;
 
 use chrono::{DateTime, Utc};
 use serde_json::Value;
-use sqlx::{AssertSqlSafe, PgConnection};
+use sqlx::PgConnection;
 use uuid::Uuid;
 
 use crate::queue::operate::action_log::last_event_id;
@@ -28,17 +28,6 @@ pub struct OperatorAct {
     /// The kind of the event, such as `owner_held`.
     pub kind: String,
     payload: Value,
-}
-
-/// Lists the latest actions. Each batch of an action counts by itself.
-///
-/// # Errors
-/// The database failed.
-pub async fn operator_acts(connection: &mut PgConnection, limit: u32) -> Result<Vec<OperatorAct>, sqlx::Error> {
-    let latest = format!(
-        "select e.recorded_at, e.kind, e.payload from postrider.events e where {IS_OPERATOR_ACTION_SQL} order by e.recorded_at desc, e.id desc limit $1"
-    );
-    sqlx::query_as(AssertSqlSafe(latest)).bind(i64::from(limit)).fetch_all(connection).await
 }
 
 /// For each of `actions` that was logged in batches, replaces its payload with the merged payloads of all its batches.

@@ -87,7 +87,7 @@ pub async fn backlogs(
     rows.iter().map(backlog).collect()
 }
 
-/// Like [`activity`](crate::queue::activity), for one owner and without durations. It counts the attempts in the rows
+/// Like [`activity`](super::activity::activity), for one owner and without durations. It counts the attempts in the rows
 /// of 10,000 deliveries that have not succeeded, and in those among the channel's latest 20,000 successes. Also returns
 /// the time before which successes were not searched, if there is one.
 ///

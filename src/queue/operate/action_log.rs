@@ -51,9 +51,6 @@ impl BatchedAction {
     /// Logs a batch, and names the receivers of `deliveries`. The batches of one action must not run at the same time.
     ///
     /// This takes one statement, because the batch has locked rows that a login may need.
-    ///
-    /// `$1` has the deliveries, `$2` and `$3` are the first and the last event id of the action, `$4` is the kind and
-    /// `$5` the payload.
     pub(super) async fn log_batch(
         &self,
         transaction: &mut PgConnection,
@@ -67,25 +64,7 @@ impl BatchedAction {
             payload.insert("act".to_owned(), json!(first_id));
         }
 
-        // The last eight hexadecimal digits of an id are the batch's number.
-        let insert = sqlx::query(
-            "with latest as (
-                 select pg_catalog.left(e.id::text, -8) as entry, ('x' || pg_catalog.right(e.id::text, 8))::bit(32)::bigint as batch
-                   from postrider.events e
-                  where e.id between $2 and $3
-                  order by e.id desc
-                  limit 1)
-             insert into postrider.events (id, kind, payload, is_act)
-             select coalesce((select (l.entry || pg_catalog.lpad(pg_catalog.to_hex(l.batch + 1), 8, '0'))::uuid from latest l), $2),
-                    $4, a.what || pg_catalog.jsonb_strip_nulls(pg_catalog.jsonb_build_object(
-                        'owner_name', postrider.receiver_name(coalesce(a.what ->> 'channel', a.what ->> 'receiver'), a.what ->> 'owner'),
-                        'receivers', (select pg_catalog.jsonb_object_agg(o.owner, n.name)
-                                        from (select distinct d.channel, d.owner from postrider.deliveries d where d.id = any ($1)) o
-                                       cross join lateral postrider.receiver_name(o.channel, o.owner) as n (name)
-                                       where n.name is not null))),
-                    true
-               from (select $5::jsonb) as a (what)",
-        );
+        let insert = sqlx::query(include_str!("log_batch.sql"));
         let insert =
             insert.bind(deliveries).bind(first_id).bind(last_event_id(first_id)).bind(kind).bind(payload.to_string());
         insert.persistent(false).execute(transaction).await.map(drop)

@@ -80,7 +80,8 @@ pub async fn cancel_all(
         "select c.id, c.channel, c.ordering_key, c.leased_until
            from postrider.cancel_deliveries(reason => null, ids => array(
                     select d.id from postrider.deliveries d
-                     where d.id = any ($1) and ", entered_status_at!(), " <= $2 and d.status in ('pending', 'failed')
+                     -- Planner hint: `is true` hides a condition from the indexes, so that rows are looked up by id.
+                     where d.id = any ($1) and ", entered_status_at!(), " <= $2 and (d.status in ('pending', 'failed')) is true
                      order by d.id
                        for no key update skip locked)) c"
     });

@@ -7,7 +7,7 @@ use sqlx::PgConnection;
 use crate::queue::operate::bulk::{Operated, cancel_all, retry_batch};
 use crate::queue::operate::single::Operator;
 
-/// The action of a [plan](crate::queue::Plan), which changes its deliveries in batches that each commit by themselves.
+/// The action of a [plan](super::plan::Plan), which changes its deliveries in batches that each commit by themselves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BulkAction {
     /// Makes deliveries due again: [`retry_all`](crate::queue::retry_all).
@@ -65,7 +65,6 @@ impl BulkAction {
     ///
     /// # Errors
     /// No delivery in that status can be changed so. The error says so in words.
-    #[doc(hidden)]
     pub fn check(self, status: Option<Status>) -> Result<(), String> {
         match status {
             Some(status) if !self.allows(status, false) => {
@@ -76,7 +75,6 @@ impl BulkAction {
     }
 
     /// The effect on all deliveries, for an operator who is about to confirm it.
-    #[doc(hidden)]
     pub const fn effect(self) -> &'static str {
         match self {
             Self::Retry => {

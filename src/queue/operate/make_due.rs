@@ -24,25 +24,10 @@ use crate::queue::rows::interval;
 use crate::queue::scheduler::{EndedOutages, OutageScope};
 use crate::queue::sql::{has_one_of_causes, is_ready, key_times};
 
-/// The most deliveries that one call makes due.
+/// The most deliveries that one statement makes due.
 const BATCH_SIZE: i64 = 1000;
-/// The most batches that a redirect makes due.
-const MAX_REDIRECT_BATCHES: usize = 5;
-
-/// Like [`make_all_due`], for up to 1,000 deliveries.
-///
-/// # Errors
-/// The database failed; nothing was done.
-#[deprecated(note = "use `make_all_due`, which needs no loop")]
-#[doc(hidden)]
-pub async fn make_due(
-    connection: &mut PgConnection,
-    channel: &ChannelName,
-    owner: Option<&str>,
-    by: &Operator,
-) -> Result<u64, sqlx::Error> {
-    make_batch_due(connection, channel, owner, Waiting::All, None, DestinationChoice::Current, by).await
-}
+/// The most deliveries that a redirect makes due.
+const MAX_DUE_IN_REDIRECT: i64 = 5 * BATCH_SIZE;
 
 /// Makes one pending delivery due now. Unlike [`make_all_due`], it also ends a delay that the delivery was recorded
 /// with. Returns false if neither it nor its owner waits for a time. Otherwise records a `delivery_made_due` event with
@@ -235,8 +220,8 @@ impl Waiting {
 /// Makes the retries of a channel due now, for `owner` or for all owners, in several transactions. Returns how many
 /// there were. It also ends the wait for a Retry-After, and a pause after failures. Attempts in flight continue, and
 /// deliveries behind others of their ordering key still wait for their turn. MAX_AGE does not start over. Skips
-/// deliveries that another session has locked. They go to the current URL of a registered receiver. Records
-/// `deliveries_made_due` events with the operator's name.
+/// deliveries that another session has locked, and those that did not wait when the call began. They go to the current
+/// URL of a registered receiver. Records `deliveries_made_due` events with the operator's name.
 ///
 /// A delivery that was recorded with a delay keeps it. [`send_now`] sends such a delivery early.
 ///
@@ -264,23 +249,16 @@ pub async fn make_due_by_cause(
     causes: Option<&str>,
     by: &Operator,
 ) -> Result<u64, sqlx::Error> {
-    let filter = json!({ "error": waiting.error().map(|error| error.to_string()), "cause": causes });
+    let selection = WaitSelection { channel, owner, error: waiting.error().map(|error| error.to_string()), causes };
+    let filter = json!({ "error": selection.error, "cause": causes });
     let by = &by.with_action(BatchedAction::new().with_fields(json!({ "filter": filter })));
-    let mut made_due = 0;
-    loop {
-        let batch =
-            make_batch_due(&mut *connection, channel, owner, waiting, causes, DestinationChoice::Current, by).await?;
-        made_due += batch;
-        // Going on until nothing waits would never end if the receiver refuses them again at once.
-        if batch < BATCH_SIZE.unsigned_abs() {
-            return Ok(made_due);
-        }
-    }
+    let limit = None;
+    end_waits(connection, &selection, limit, DestinationChoice::Current, by).await
 }
 
 /// Makes an owner's retries due in a redirect. The receiver's row may still have the old URL, so they keep theirs.
 ///
-/// The caller's transaction must stay short, so this ends after [`MAX_REDIRECT_BATCHES`]. The other retries keep their
+/// The caller's transaction must stay short, so this ends after [`MAX_DUE_IN_REDIRECT`]. The other retries keep their
 /// backoff.
 pub(crate) async fn make_redirected_due(
     connection: &mut PgConnection,
@@ -288,16 +266,9 @@ pub(crate) async fn make_redirected_due(
     owner: &str,
     by: &Operator,
 ) -> Result<(), sqlx::Error> {
+    let selection = WaitSelection { channel, owner: Some(owner), error: None, causes: None };
     let by = &by.with_action(BatchedAction::new());
-    let causes = None;
-    for _ in 0..MAX_REDIRECT_BATCHES {
-        let url = DestinationChoice::Unchanged;
-        let batch = make_batch_due(connection, channel, Some(owner), Waiting::All, causes, url, by).await?;
-        if batch < BATCH_SIZE.unsigned_abs() {
-            break;
-        }
-    }
-    Ok(())
+    end_waits(connection, &selection, Some(MAX_DUE_IN_REDIRECT), DestinationChoice::Unchanged, by).await.map(drop)
 }
 
 /// The destination of the deliveries that are made due.
@@ -308,33 +279,42 @@ enum DestinationChoice {
     Unchanged,
 }
 
-async fn make_batch_due(
+/// Lists up to `limit` waiting deliveries, and makes them due in batches. Returns how many are due.
+///
+/// No index has only the deliveries that still wait. So a search for each batch would read the whole backlog each time.
+async fn end_waits(
     connection: &mut PgConnection,
-    channel: &ChannelName,
-    owner: Option<&str>,
-    waiting: Waiting,
-    causes: Option<&str>,
+    selection: &WaitSelection<'_>,
+    limit: Option<i64>,
     url: DestinationChoice,
     by: &Operator,
 ) -> Result<u64, sqlx::Error> {
-    let error = waiting.error().map(|error| error.to_string());
-    let selection = WaitSelection { channel, owner, error, causes };
+    let WaitSelection { channel, owner, .. } = *selection;
+    let waiting = find_waiting(connection, selection, limit).await?;
 
-    let mut transaction = Connection::begin(connection).await?;
-    let waits_ended = end_lane_waits(&mut transaction, &selection).await?;
-    let ids = end_delivery_waits(&mut transaction, &selection).await?;
-    if url == DestinationChoice::Current {
-        refresh_destinations(&mut transaction, &ids, by).await?;
-    }
+    // Lanes may wait although no delivery does, so there is always a first batch.
+    let mut batches = waiting.chunks(BATCH_SIZE as usize);
+    let first_batch = batches.next().unwrap_or_default();
 
-    let made_due = ids.len() as u64;
-    if made_due + waits_ended > 0 {
-        let payload = json!({ "channel": channel.as_str(), "owner": owner, "count": made_due });
-        // The log needs the ids only to name the receivers, and the payload already names a single owner.
-        let ids_to_log = if owner.is_some() { &[] } else { ids.as_slice() };
-        by.log_batch(&mut transaction, "deliveries_made_due", ids_to_log, payload).await?;
+    let mut made_due = 0;
+    for (number, batch) in std::iter::once(first_batch).chain(batches).enumerate() {
+        let mut transaction = Connection::begin(&mut *connection).await?;
+        let lanes_changed = if number == 0 { end_lane_waits(&mut transaction, selection).await? } else { 0 };
+        let ids = end_delivery_waits(&mut transaction, selection, batch).await?;
+        if url == DestinationChoice::Current {
+            refresh_destinations(&mut transaction, &ids, by).await?;
+        }
+
+        let count = ids.len() as u64;
+        if count + lanes_changed > 0 {
+            let payload = json!({ "channel": channel.as_str(), "owner": owner, "count": count });
+            // The log needs the ids only to name the receivers, and the payload already names a single owner.
+            let ids_to_log = if owner.is_some() { &[] } else { ids.as_slice() };
+            by.log_batch(&mut transaction, "deliveries_made_due", ids_to_log, payload).await?;
+        }
+        transaction.commit().await?;
+        made_due += count;
     }
-    transaction.commit().await?;
     Ok(made_due)
 }
 
@@ -379,32 +359,73 @@ async fn end_lane_waits(transaction: &mut PgConnection, selection: &WaitSelectio
     Ok(ended.rows_affected())
 }
 
-/// Makes up to [`BATCH_SIZE`] deliveries due, and returns their ids. A delivery without an error has had no attempt, so
-/// it waits for its caller's delay. So does one that was cancelled with a reason and retried during its delay, which
-/// ends at `status_since`.
+/// Whether the delivery `d` waits for a retry and fits a [`WaitSelection`]: `$1` is the channel, `$2` the owner, `$3`
+/// the error and `$4` the causes.
 ///
-/// `$3` is the size of the batch. The other parameters are the fields of `selection`: `$1` the channel, `$2` the owner,
-/// `$4` the error and `$5` the causes.
+/// A delivery without an error has had no attempt, so it waits for its caller's delay. So does one that was cancelled
+/// with a reason and retried during its delay, which ends at `status_since`.
+macro_rules! is_selected_retry {
+    () => {
+        concat! {
+            "d.channel = $1 and ($2::text is null or d.owner = $2)
+             and d.last_error is not null and ($3::text is null or d.last_error = $3)
+             and (d.attempt > 0 or d.status_since <= pg_catalog.statement_timestamp())
+             and ($4::text is null or ", has_one_of_causes!("$4"), ")
+             -- Planner hint: `<> 'succeeded'` repeats the condition of the index deliveries_by_owner.
+             and d.status = 'pending' and d.status <> 'succeeded' and d.claim_token is null
+             and (", is_set_aside!(), ") is false"
+        }
+    };
+}
+
+/// The ids of up to `limit` deliveries that can be made due, the oldest first. It locks nothing.
+async fn find_waiting(
+    connection: &mut PgConnection,
+    selection: &WaitSelection<'_>,
+    limit: Option<i64>,
+) -> Result<Vec<Uuid>, sqlx::Error> {
+    // An array is read much faster than as many rows.
+    sqlx::query_scalar(concat! {
+        "select array(
+             select d.id
+               from postrider.deliveries d
+               left join postrider.delivery_orderings k on k.channel = d.channel and k.ordering_key = d.ordering_key
+              cross join lateral ", key_times!(), " o
+              where ", is_selected_retry!(), "
+                and d.due_at > greatest(pg_catalog.statement_timestamp(), o.held_until)
+              order by d.id
+              limit $5)"
+    })
+    .bind(selection.channel.as_str())
+    .bind(selection.owner)
+    .bind(&selection.error)
+    .bind(selection.causes)
+    .bind(limit)
+    .persistent(false)
+    .fetch_one(connection)
+    .await
+}
+
+/// Makes those of `ids` due that still fit `selection`, and returns them.
 async fn end_delivery_waits(
     transaction: &mut PgConnection,
     selection: &WaitSelection<'_>,
+    ids: &[Uuid],
 ) -> Result<Vec<Uuid>, sqlx::Error> {
+    if ids.is_empty() {
+        return Ok(Vec::new());
+    }
+
     sqlx::query_scalar(concat! {
         "with later as materialized (
              select d.id, greatest(pg_catalog.statement_timestamp(), o.held_until) as at
                from postrider.deliveries d
                left join postrider.delivery_orderings k on k.channel = d.channel and k.ordering_key = d.ordering_key
               cross join lateral ", key_times!(), " o
-              where d.channel = $1 and ($2::text is null or d.owner = $2)
-                and d.last_error is not null and ($4::text is null or d.last_error = $4)
-                and (d.attempt > 0 or d.status_since <= pg_catalog.statement_timestamp())
-                and ($5::text is null or ", has_one_of_causes!("$5"), ")
-                -- Planner hint: `<> 'succeeded'` repeats the condition of the index deliveries_by_owner.
-                and d.status = 'pending' and d.status <> 'succeeded' and d.claim_token is null
+              -- Planner hint: `is true` hides a condition from the indexes, so that rows are looked up by id.
+              where d.id = any ($5) and (", is_selected_retry!(), ") is true
                 and d.due_at > greatest(pg_catalog.statement_timestamp(), o.held_until)
-                and (", is_set_aside!(), ") is false
               order by d.id
-              limit $3
                 for no key update of d skip locked)
          update postrider.deliveries d
             set due_at = l.at, ready_at = l.at
@@ -414,9 +435,9 @@ async fn end_delivery_waits(
     })
     .bind(selection.channel.as_str())
     .bind(selection.owner)
-    .bind(BATCH_SIZE)
     .bind(&selection.error)
     .bind(selection.causes)
+    .bind(ids)
     .persistent(false)
     .fetch_all(transaction)
     .await

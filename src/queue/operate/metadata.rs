@@ -1,6 +1,7 @@
 //! Sets a delivery's metadata, which operators read.
 
-use postrider_actors::DeliveryId;
+use postrider_actors::{DeliveryId, Lease};
+use serde_json::Value;
 use sqlx::PgConnection;
 
 use crate::model::delivery::metadata::Metadata;
@@ -24,4 +25,39 @@ pub async fn set_metadata(
         .execute(connection)
         .await?;
     Ok(done.rows_affected() == 1)
+}
+
+/// Merges the object `$note` into the member `$name` of the metadata of the delivery `$1`, if the claim token `$2`
+/// holds it. A null changes nothing. The statement skips a row that an operator has locked, because that operator may
+/// be waiting for another part of the statement.
+macro_rules! add_note_sql {
+    ($name:literal, $note:literal) => {
+        concat!(
+            "update postrider.deliveries noted
+                set metadata = coalesce(noted.metadata, '{}') || pg_catalog.jsonb_build_object(",
+            $name,
+            ", coalesce(noted.metadata -> ",
+            $name,
+            ", '{}') || ",
+            $note,
+            ") where ",
+            $note,
+            " is not null
+                and noted.id = (select held.id from postrider.deliveries held
+                                 where held.id = $1 and (held.claim_token = $2) is true for no key update skip locked)"
+        )
+    };
+}
+pub(crate) use add_note_sql;
+
+/// Runs [`add_note_sql`] by itself.
+pub(crate) async fn add_note(
+    connection: &mut PgConnection,
+    lease: &Lease,
+    name: &str,
+    note: Value,
+) -> Result<(), sqlx::Error> {
+    let add = sqlx::query(add_note_sql!("$3::text", "$4::jsonb"));
+    let add = add.bind(lease.delivery.id.as_uuid()).bind(lease.token.as_uuid()).bind(name).bind(note);
+    add.execute(connection).await.map(drop)
 }

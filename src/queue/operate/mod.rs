@@ -2,11 +2,11 @@
 
 pub(super) mod action_log;
 pub(super) mod bulk;
-pub(super) mod bulk_action;
+pub(crate) mod bulk_action;
 pub(super) mod expire;
 pub(crate) mod make_due;
 pub(super) mod metadata;
-pub(super) mod plan;
+pub(crate) mod plan;
 pub(crate) mod purge;
 pub(super) mod redirect;
 pub(super) mod relocate;

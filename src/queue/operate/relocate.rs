@@ -34,11 +34,13 @@ pub struct Relocation {
     pub keys_left: u64,
     /// Whether every key was looked at.
     pub done: bool,
-    unordered_done: bool,
     last_key: String,
     /// Sorted. If there is a list, no other delivery moves.
     only: Option<Arc<[Uuid]>>,
-    /// How many of `only` have had their step for unordered deliveries.
+    /// The deliveries for the steps that move unordered ones. The first step lists them, and a long list is followed by
+    /// another.
+    unordered: Option<Arc<[Uuid]>>,
+    /// How many of `unordered` have had their step.
     seen: usize,
     /// Set by the first step that moves a delivery.
     log_entry: Option<BatchedAction>,
@@ -96,22 +98,28 @@ async fn move_next_batch(
     so_far: &Relocation,
     by: &Operator,
 ) -> Result<Relocation, sqlx::Error> {
-    let mut transaction = Connection::begin(connection).await?;
-    let mut progress = so_far.clone();
     if from == to {
-        progress.done = true;
-    } else if so_far.unordered_done {
+        return Ok(Relocation { done: true, ..so_far.clone() });
+    }
+    let unordered = match so_far.unordered.as_ref().or(so_far.only.as_ref()) {
+        Some(listed) => Arc::clone(listed),
+        None => find_unordered(connection, from).await?.into(),
+    };
+    let mut progress = Relocation { unordered: Some(Arc::clone(&unordered)), ..so_far.clone() };
+
+    let mut transaction = Connection::begin(connection).await?;
+    if so_far.seen < unordered.len() {
+        progress.seen = unordered.len().min(so_far.seen + BATCH_SIZE as usize);
+        progress.moved += move_unordered(&mut transaction, from, to, &unordered[so_far.seen..progress.seen]).await?;
+
+        // Hosts have gone on recording during a long list, so the next step makes another.
+        let has_ended_long_list = progress.seen == unordered.len() && unordered.len() >= BATCH_SIZE as usize;
+        if has_ended_long_list && so_far.only.is_none() && progress.moved > so_far.moved {
+            (progress.unordered, progress.seen) = (None, 0);
+        }
+    } else {
         sqlx::query(SET_LOCK_TIMEOUT_SQL).execute(&mut *transaction).await?;
         move_keys(&mut transaction, (from, to), &mut progress).await?;
-    } else if let Some(only) = &so_far.only {
-        progress.seen = only.len().min(so_far.seen + BATCH_SIZE as usize);
-        progress.moved += move_unordered(&mut transaction, from, to, Some(&only[so_far.seen..progress.seen])).await?;
-        progress.unordered_done = progress.seen == only.len();
-    } else {
-        let only_ids = None;
-        let moved = move_unordered(&mut transaction, from, to, only_ids).await?;
-        progress.moved += moved;
-        progress.unordered_done = moved < BATCH_SIZE.unsigned_abs();
     }
 
     if progress.moved > so_far.moved {
@@ -124,21 +132,30 @@ async fn move_next_batch(
     Ok(progress)
 }
 
-/// Moves a batch of deliveries without an ordering key, and returns their number. Skips those with a running lease.
+/// Lists the unfinished deliveries without an ordering key. A search for each batch would pass all others each time.
+async fn find_unordered(connection: &mut PgConnection, channel: &ChannelName) -> Result<Vec<Uuid>, sqlx::Error> {
+    let find = sqlx::query_scalar(
+        "select array(select d.id from postrider.deliveries d
+                       where d.channel = $1 and d.status in ('pending', 'failed') and d.ordering_key is null
+                       order by d.id)",
+    );
+    find.bind(channel.as_str()).persistent(false).fetch_one(connection).await
+}
+
+/// Moves those of `ids` that have no ordering key, and returns their number. Skips those with a running lease.
 async fn move_unordered(
     connection: &mut PgConnection,
     from: &ChannelName,
     to: &ChannelName,
-    only: Option<&[Uuid]>,
+    ids: &[Uuid],
 ) -> Result<u64, sqlx::Error> {
     let moved = sqlx::query(concat! {
         "with chosen as materialized (
              select d.id, ", own_due_at!(), " as due_at
                from postrider.deliveries d
-              where d.channel = $1 and d.status in ('pending', 'failed') and d.ordering_key is null
+              -- Planner hint: `is true` hides a condition from the indexes, so that rows are looked up by id.
+              where d.id = any ($3) and (d.channel = $1 and d.status in ('pending', 'failed') and d.ordering_key is null) is true
                 and (d.claim_token is null or d.due_at <= pg_catalog.statement_timestamp())
-                and ($4::uuid[] is null or d.id = any ($4))
-              limit $3
                 for no key update skip locked)
          update postrider.deliveries d
             set channel = $2, claim_token = null, claimable = true, parked = false, dedup_key = null, dedup_after = null,
@@ -148,8 +165,7 @@ async fn move_unordered(
     })
     .bind(from.as_str())
     .bind(to.as_str())
-    .bind(BATCH_SIZE)
-    .bind(only)
+    .bind(ids)
     .persistent(false)
     .execute(connection)
     .await?;

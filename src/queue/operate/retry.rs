@@ -44,8 +44,9 @@ pub(super) async fn retry_by_ids(
                               and (d.recorded_in is distinct from d.tableoid or d.status_since < $3 or ", is_set_aside!(), ")
                          then ", shift!(), " end as shift
                from postrider.deliveries d
-              where d.id = any ($1) and ($2::timestamptz is null or d.status_since <= $2)
-                and (d.status = 'failed' or (d.status = 'cancelled' and d.ordering_key is null)) and d.erased_at is null
+              -- Planner hint: `is true` hides a condition from the indexes, so that rows are looked up by id.
+              where d.id = any ($1) and ($2::timestamptz is null or d.status_since <= $2) is true
+                and (d.status = 'failed' or (d.status = 'cancelled' and d.ordering_key is null)) is true and d.erased_at is null
               order by d.id
                 for no key update skip locked),
               -- A cancel from before the retry must not undo it.

@@ -2,12 +2,11 @@
 
 pub(super) mod abandon;
 pub(super) mod cancel;
-pub(super) mod keys;
 pub(super) mod leave;
 pub(super) mod newer;
 pub(super) mod owner_state;
 pub(super) mod postponed;
-pub(super) mod repair;
+pub(crate) mod repair;
 pub(super) mod supersede;
 pub(super) mod unblock;
 pub(super) mod wake;

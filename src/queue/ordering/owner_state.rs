@@ -105,7 +105,7 @@ pub(crate) async fn cancel_by_ids(
         let listed = select_ids(
             "select d.id from postrider.deliveries d
               -- Planner hint: `is true` hides a condition from the indexes, so that rows are looked up by id.
-              where d.id = any ($1) and (d.channel = $2) is true and d.status in ('pending', 'failed')
+              where d.id = any ($1) and (d.channel = $2 and d.status in ('pending', 'failed')) is true
                 and ($3 or d.claim_token is null or d.due_at <= pg_catalog.statement_timestamp())
               order by d.id
                 for no key update",

@@ -68,7 +68,8 @@ pub(in crate::queue) async fn unblock(
              insert into postrider.delivery_releases (channel, ordering_key, held_until, restarts_ages)
              select e.channel, e.ordering_key, e.held_until, e.restarts_ages
                from ended e cross join pg_catalog.generate_series(1, e.ended)
-              where not exists (select from locked l where l.channel = e.channel and l.ordering_key = e.ordering_key))
+              -- Planner hint: `not in` is hashed. A join would expect one key, and compare each with all others.
+              where (e.channel, e.ordering_key) not in (select l.channel, l.ordering_key from locked l))
          update postrider.delivery_orderings o
             set unfinished = o.unfinished - l.ended,
                 released_at = pg_catalog.statement_timestamp(),
@@ -156,9 +157,11 @@ pub(super) async fn make_heads_claimable(
                     due_at = greatest(d.due_at, heads.held_until),
                     ready_at = greatest(d.due_at, heads.held_until, pg_catalog.statement_timestamp())
                from heads
-              where d.id = heads.id and d.status = 'pending' and not d.claimable and not d.parked
-                -- Planner hint: `is true` hides a condition from the indexes, so that rows are looked up by id.
-                and d.id in (select free.id from free) and (d.channel = heads.channel) is true
+              where d.id = heads.id
+                -- Planner hint: `is true` hides a condition from the indexes, so that rows are looked up by id. It also
+                -- makes `in` a hash. A join would expect few heads, and compare each with all others.
+                and (d.status = 'pending' and not d.claimable and not d.parked and d.channel = heads.channel
+                     and d.id in (select free.id from free)) is true
           returning 1),
          taken as materialized (
              select heads.channel, heads.ordering_key from heads where $3 and heads.id not in (select free.id from free)),

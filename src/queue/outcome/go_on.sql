@@ -1,4 +1,5 @@
--- Follows `with written as (outcome.sql),` and unblocks the next delivery of each ordering key. write.rs explains the handover.
+-- Follows `with written as (outcome.sql or success.sql),` and unblocks the next delivery of each ordering key. write.rs
+-- explains the handover.
 --
 -- $13: the channel   $14: the lease of successors, or null for no handover   $15: attempts are counted over all replicas
 -- $16: owners that get no handover   $17: the mark of new tokens

@@ -51,24 +51,6 @@ impl AttemptOutcome {
     }
 }
 
-/// One attempt without its code and duration, which [`Attempt`] adds.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[deprecated(note = "use `Attempt`")]
-pub struct AttemptRow {
-    /// Counts from 1. A deferred attempt shares its number with the next one.
-    pub number: u32,
-    /// When it began.
-    pub started_at: Option<DateTime<Utc>>,
-    /// When its outcome was stored.
-    pub ended_at: Option<DateTime<Utc>>,
-    /// How it ended.
-    pub outcome: AttemptOutcome,
-    /// The error, as a status code or a kind of error.
-    pub error: Option<String>,
-    /// The process that made it: see [`Subsystem::replica`](crate::Subsystem::replica).
-    pub replica: Option<String>,
-}
-
 /// One attempt. Of an unrecorded one, only the number is known. A first attempt that succeeded names no replica, and
 /// release 0.1 kept only its end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -93,13 +75,6 @@ pub struct Attempt {
     /// The cause of the error, if it is known.
     #[serde(skip)]
     pub(crate) cause: Option<ErrorCause>,
-}
-
-#[allow(deprecated)]
-impl From<Attempt> for AttemptRow {
-    fn from(Attempt { number, started_at, ended_at, outcome, error, replica, .. }: Attempt) -> Self {
-        Self { number, started_at, ended_at, outcome, error, replica }
-    }
 }
 
 impl Attempt {

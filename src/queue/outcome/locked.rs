@@ -22,7 +22,7 @@ use crate::model::mutex::IgnorePoison;
 use crate::model::sqlstate::is_lock_timeout;
 use crate::queue::PgQueue;
 use crate::queue::connection::purpose::CallPurpose;
-use crate::queue::outcome::effect::{Effect, transactional_effect};
+use crate::queue::outcome::effect::Effect;
 use crate::queue::outcome::{store_with_effect, write_unlocked};
 
 const ERROR_CONTEXT: &str = "recording outcomes";
@@ -83,10 +83,7 @@ impl LockedOutcomes {
         });
         let mut groups = Vec::<Vec<LockedOutcome>>::new();
         for outcome in outcomes {
-            let fits = |other: &LockedOutcome| match (
-                transactional_effect(&outcome.ended),
-                transactional_effect(&other.ended),
-            ) {
+            let fits = |other: &LockedOutcome| match (&outcome.ended.effect, &other.ended.effect) {
                 (None, None) => outcome.channel.name == other.channel.name,
                 (Some(own), Some(other)) => own.can_share_transaction(other),
                 _ => false,
@@ -188,7 +185,7 @@ impl PgQueue {
     ) -> Result<(), sqlx::Error> {
         let Some(LockedOutcome { channel, ended }) = group.first() else { return Ok(()) };
         let outcomes: Vec<&Ended<Effect>> = group.iter().map(|kept| &kept.ended).collect();
-        let settled = if let Some(effect) = transactional_effect(ended) {
+        let settled = if let Some(effect) = &ended.effect {
             store_with_effect(self, connection, channel, &outcomes, effect).await?.0
         } else {
             let written = write_unlocked(self, connection, channel, &outcomes).await?;
@@ -210,7 +207,7 @@ impl PgQueue {
         let ended = std::slice::from_ref(outcome);
         let settled = [settled];
         self.meters.for_channel(&channel.name).observe_outcomes(ended, &settled);
-        self.observers.notify_outcomes(&channel.name, ended, &settled, Effect::why_not_sent);
+        self.observers.notify_outcomes(&channel.name, ended, &settled);
         tracing::info!(
             channel = %channel.name,
             delivery = %outcome.delivery,

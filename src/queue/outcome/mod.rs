@@ -10,6 +10,7 @@ pub(super) mod history;
 mod late;
 pub(super) mod locked;
 pub(super) mod prepare;
+pub(super) mod report;
 pub(super) mod transaction_guard;
 pub(super) mod write;
 
@@ -31,7 +32,7 @@ use crate::queue::connection::purpose::ConnectionUse;
 use crate::queue::connection::retry_on_deadlock::retry_on_deadlock;
 use crate::queue::operate::make_due::bring_retries_forward;
 use crate::queue::ordering::unblock::{UnblockCounts, unblock};
-use crate::queue::outcome::effect::{Effect, EffectFailed, transactional_effect};
+use crate::queue::outcome::effect::{Effect, EffectFailed};
 use crate::queue::outcome::late::store_late_outcomes;
 use crate::queue::outcome::locked::{is_lock_timeout_error, try_lock_rows};
 use crate::queue::outcome::write::{HandoverOptions, WriteResult, write_outcomes};
@@ -52,13 +53,13 @@ pub(in crate::queue) struct OutcomeContext<'a> {
 pub(in crate::queue) async fn store_outcomes(
     context: OutcomeContext<'_>,
     ended: &[Ended<Effect>],
-) -> Result<(Recorded, Vec<Successor>), QueueError> {
+) -> Result<Recorded, QueueError> {
     let OutcomeContext { queue, channel, .. } = context;
     let began = Instant::now();
-    let mut recorded = Recorded { settled: vec![Settled::Unrecorded; ended.len()], released: 0 };
+    let mut recorded = Recorded::default();
+    recorded.settled.resize(ended.len(), Settled::Unrecorded);
 
-    let mut plain: Vec<usize> =
-        (0..ended.len()).filter(|index| transactional_effect(&ended[*index]).is_none()).collect();
+    let mut plain: Vec<usize> = (0..ended.len()).filter(|index| ended[*index].effect.is_none()).collect();
     // Rows are locked in the order of their ids, whatever order the outcomes came in.
     plain.sort_unstable_by_key(|index| ended[*index].delivery);
 
@@ -95,7 +96,9 @@ pub(in crate::queue) async fn store_outcomes(
     let leases = state.with_scheduler(|scheduler, now| {
         scheduler.end_attempts(ended, &recorded.settled, successors, lease.unwrap_or_default(), now)
     });
-    Ok((recorded, ended_tokens.into_iter().zip(leases).map(|(after, lease)| Successor { after, lease }).collect()))
+    recorded.successors =
+        ended_tokens.into_iter().zip(leases).map(|(after, lease)| Successor { after, lease }).collect();
+    Ok(recorded)
 }
 
 /// Whether the outcome may pause or hold its owner.
@@ -121,7 +124,7 @@ async fn store_outcomes_with_effects(
 ) -> Result<(), QueueError> {
     let OutcomeContext { queue, channel, usage, .. } = context;
     let mut left: Vec<(usize, &Effect)> =
-        (0..).zip(ended).filter_map(|(index, outcome)| Some((index, transactional_effect(outcome)?))).collect();
+        (0..).zip(ended).filter_map(|(index, outcome)| Some((index, outcome.effect.as_ref()?))).collect();
     while let Some(&(first, effect)) = left.first() {
         let group: Vec<usize> = left
             .extract_if(.., |(index, other)| *index == first || effect.can_share_transaction(other))

@@ -1,6 +1,6 @@
 -- Writes outcomes. For a success, success.sql must store the same row.
 --
--- $1 to $10: the outcomes, as columns   $11: the replica   $12: the maximum age
+-- $1 to $6 and $8 to $11: the outcomes, as columns   $7: the replica   $12: the maximum age
 update postrider.deliveries d
    set (status, status_since, due_at, ready_at) = (
            select case when t.is_too_late then 'failed' else o.status end,
@@ -28,15 +28,15 @@ update postrider.deliveries d
        -- A first attempt that succeeds needs no entry, because its row says everything.
        history = case when o.status <> 'succeeded' or d.history is not null
                       then postrider.with_attempt(
-                          history => d.history, attempt => d.attempt, took => o.took, outcome => o.outcome, replica => $11,
+                          history => d.history, attempt => d.attempt, took => o.took, outcome => o.outcome, replica => $7,
                           error => o.error, code => o.code) end
   from (select e.id, e.token, e.outcome, e.error, e.took, e.code, e.relay, e.provider_message_id,
                statement_timestamp() + e.wait as next_at,
                statement_timestamp() + e.least_wait as earliest_retry_at,
                case when e.outcome in ('retried', 'deferred') then 'pending' else e.outcome end as status
-          from unnest($1::uuid[], $2::uuid[], $3::text[], $4::interval[], $5::text[], $6::integer[], $7::smallint[],
-                      $8::interval[], $9::text[], $10::text[])
-               as e (id, token, outcome, wait, error, took, code, least_wait, relay, provider_message_id)) o
+          from unnest($1::uuid[], $2::uuid[], $3::integer[], $4::smallint[], $5::text[], $6::text[],
+                      $8::text[], $9::interval[], $10::text[], $11::interval[])
+               as e (id, token, took, code, relay, provider_message_id, outcome, wait, error, least_wait)) o
  -- Planner hint: unlike a plain `=`, the array allows only a look-up for each outcome.
  where d.id = any (array[o.id])
    and d.claim_token = o.token -- the fence

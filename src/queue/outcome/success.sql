@@ -1,5 +1,5 @@
--- Writes the successes of sends without an ordering key. It stores the same rows as outcome.sql, but computes no retry, so
--- PostgreSQL starts it faster.
+-- Writes the successes of sends. It stores the same rows as outcome.sql, but computes no retry, so PostgreSQL starts it
+-- faster. Before go_on.sql, write.rs adds the other columns that outcome.sql returns.
 --
 -- In a mail channel, `for_mail` in braces becomes true, and the update also erases the content. Otherwise the trigger
 -- deliveries_erase_sealed_body would do that, with a second update of each row.

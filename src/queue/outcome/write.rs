@@ -1,7 +1,7 @@
 //! Runs `outcome.sql`, which writes outcomes. Each is written only if its claim token still holds the row.
 //!
-//! Most batches have only successes without an ordering key, and `success.sql` writes those at less cost. The choice
-//! is made for the whole batch, so a batch is always one statement, which stores all of its outcomes or none.
+//! Most batches have only successes, and `success.sql` writes those at less cost. The choice is made for the whole
+//! batch, so a batch is always one statement, which stores all of its outcomes or none.
 //!
 //! If an outcome has an ordering key, `go_on.sql` extends the statement. The key's next delivery then takes one of
 //! three ways:
@@ -22,26 +22,46 @@ use std::collections::{HashMap, HashSet};
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use postrider_actors::{ChannelPolicy, ClaimToken, Ended, Settled, Status, Verdict};
+use postrider_actors::{ChannelPolicy, ClaimToken, Ended, Reason, Settled, Status, Verdict};
 use sqlx::{FromRow, PgConnection, Row};
 use uuid::Uuid;
 
-use crate::model::receipt::ProviderMessageId;
 use crate::queue::PgQueue;
 use crate::queue::claim::claimed_row;
 use crate::queue::claim::give_back::TokenMark;
 use crate::queue::ordering::unblock::{EndedOrderedDelivery, UnblockCounts};
-use crate::queue::outcome::effect::{Effect, error_cause, receipt, response_code};
+use crate::queue::outcome::effect::Effect;
+use crate::queue::outcome::report::{error_cause, receipt, response_code};
 use crate::queue::rows::interval;
 use crate::queue::scheduler::ClaimedDelivery;
 
 const WRITE_AND_HAND_OVER_SQL: &str =
     concat!("with written as (", include_str!("outcome.sql"), "),", include_str!("go_on.sql"));
-/// The position of `next.*` among its columns.
+const SUCCEED_AND_HAND_OVER_TEMPLATE: &str = concat!(
+    "with written as (",
+    include_str!("success.sql"),
+    ", d.status, d.ordering_key, d.attempts_at_retry > 0 as retried, d.ordinal, d.owner, d.due_at),",
+    include_str!("go_on.sql")
+);
+/// The position of `next.*` among their columns.
 const FIRST_SUCCESSOR_COLUMN: usize = 6;
 
-static SUCCESS_SQL: LazyLock<String> = LazyLock::new(|| include_str!("success.sql").replace("{for_mail}", "false"));
-static MAIL_SUCCESS_SQL: LazyLock<String> = LazyLock::new(|| include_str!("success.sql").replace("{for_mail}", "true"));
+static SUCCESS_SQL: LazyLock<SuccessSql> = LazyLock::new(|| SuccessSql::new("false"));
+static MAIL_SUCCESS_SQL: LazyLock<SuccessSql> = LazyLock::new(|| SuccessSql::new("true"));
+
+struct SuccessSql {
+    alone: String,
+    with_handover: String,
+}
+
+impl SuccessSql {
+    fn new(for_mail: &str) -> Self {
+        Self {
+            alone: include_str!("success.sql").replace("{for_mail}", for_mail),
+            with_handover: SUCCEED_AND_HAND_OVER_TEMPLATE.replace("{for_mail}", for_mail),
+        }
+    }
+}
 
 /// Lets keys go on in the statement itself, which waits if another session has locked a key's next delivery.
 pub(super) struct HandoverOptions<'a> {
@@ -90,40 +110,42 @@ pub(super) async fn write_outcomes(
     queue: &PgQueue,
     handover: Option<HandoverOptions<'_>>,
 ) -> Result<WriteResult, sqlx::Error> {
-    if outcomes.iter().all(|outcome| is_plain_success(outcome)) {
-        let is_mail = queue.channel_state(&channel.name).policy.is_mail;
-        let sql = if is_mail { MAIL_SUCCESS_SQL.as_str() } else { SUCCESS_SQL.as_str() };
-        return write_successes(connection, sql, outcomes, &queue.replica).await;
+    let state = queue.channel_state(&channel.name);
+    let success_sql: &'static SuccessSql = if state.policy.is_mail { &MAIL_SUCCESS_SQL } else { &SUCCESS_SQL };
+    let are_all_sent = outcomes.iter().all(|outcome| is_sent(outcome));
+    let has_key = outcomes.iter().any(|outcome| outcome.ordered);
+    if are_all_sent && !has_key {
+        return write_successes(connection, &success_sql.alone, outcomes, &queue.replica).await;
     }
 
     let (ids, outcome_names, errors, took, codes) = outcome_columns(outcomes);
     let (relays, provider_message_ids) = receipt_columns(outcomes);
-    let mut waits = Vec::with_capacity(outcomes.len());
-    let mut min_delays = Vec::with_capacity(outcomes.len());
-    queue.channel_state(&channel.name).with_scheduler(|scheduler, now| {
-        for outcome in outcomes {
-            let wait = scheduler.retry_delay(outcome, channel.max_age, now);
-            waits.push(interval(wait));
-            min_delays.push(scheduler.min_retry_delay(outcome).map(|delay| interval(delay.min(wait))));
-        }
-    });
+    let waits = Vec::from_iter(outcomes.iter().map(|outcome| interval(remaining_wait(outcome))));
+    let min_delay = |outcome: &&Ended<Effect>| {
+        Some(interval(state.policy.min_wait_after_outage(outcome)?.min(remaining_wait(outcome))))
+    };
+    let min_delays = Vec::from_iter(outcomes.iter().map(min_delay));
 
-    let handover = handover.filter(|_| outcomes.iter().any(|outcome| outcome.ordered));
-    let sql = if handover.is_some() { WRITE_AND_HAND_OVER_SQL } else { include_str!("outcome.sql") };
+    let handover = handover.filter(|_| has_key);
+    let sql = match handover {
+        Some(_) if are_all_sent => success_sql.with_handover.as_str(),
+        Some(_) => WRITE_AND_HAND_OVER_SQL,
+        None => include_str!("outcome.sql"),
+    };
     let tokens: Vec<_> = outcomes.iter().map(|outcome| outcome.token.as_uuid()).collect();
-    // The heads of `outcome.sql` and `go_on.sql` list the parameters.
+    // The heads of `outcome.sql` and `go_on.sql` list the parameters. `success.sql` ignores $8 to $12.
     let statement = sqlx::query(sql)
         .bind(ids)
         .bind(tokens)
-        .bind(outcome_names)
-        .bind(waits)
-        .bind(errors)
         .bind(took)
         .bind(codes)
-        .bind(min_delays)
         .bind(relays)
         .bind(provider_message_ids)
         .bind(&*queue.replica)
+        .bind(outcome_names)
+        .bind(waits)
+        .bind(errors)
+        .bind(min_delays)
         .bind(interval(channel.max_age));
     let statement = match &handover {
         Some(HandoverOptions { lease, mark, is_counted, yielding }) => {
@@ -157,11 +179,25 @@ pub(super) async fn write_outcomes(
     Ok(written)
 }
 
-/// Whether the outcome is a success that unblocks no key, and has no reason to store for why it needed no send.
-fn is_plain_success(outcome: &Ended<Effect>) -> bool {
-    outcome.verdict == Verdict::Succeeded
-        && !outcome.ordered
-        && outcome.effect.as_ref().and_then(Effect::why_not_sent).is_none()
+/// The time until the delivery's next attempt.
+pub(in crate::queue) fn wait_of(verdict: Verdict) -> Duration {
+    match verdict {
+        Verdict::Retry { wait, .. } | Verdict::Defer { wait, .. } => wait,
+        Verdict::Succeeded | Verdict::Failed { .. } | Verdict::Cancelled { .. } => Duration::ZERO,
+    }
+}
+
+/// The sender fitted the wait into the delivery's life when the attempt ended. If a late write, as after a failover,
+/// began the wait anew, it could pass the expiry and fail the delivery. The fit leaves a second to spare, so only whole
+/// seconds count.
+fn remaining_wait(outcome: &Ended<Effect>) -> Duration {
+    let late_by = outcome.report.ended_at.map_or(0, |ended_at| ended_at.elapsed().as_secs());
+    wait_of(outcome.verdict).saturating_sub(Duration::from_secs(late_by))
+}
+
+/// Whether the outcome is a success, and has no reason to store for why it needed no send.
+fn is_sent(outcome: &Ended<Effect>) -> bool {
+    outcome.verdict == Verdict::Succeeded && outcome.report.not_sent.is_none()
 }
 
 async fn write_successes(
@@ -193,7 +229,7 @@ type OutcomeColumns = (Vec<Uuid>, Vec<&'static str>, Vec<Option<String>>, Vec<i3
 pub(super) fn outcome_columns(outcomes: &[&Ended<Effect>]) -> OutcomeColumns {
     let row = |outcome: &&Ended<Effect>| {
         let (name, reason) = match outcome.verdict {
-            Verdict::Succeeded => ("succeeded", outcome.effect.as_ref().and_then(Effect::why_not_sent)),
+            Verdict::Succeeded => ("succeeded", outcome.report.not_sent.map(Reason::declared)),
             Verdict::Failed { reason } => ("failed", Some(reason)),
             Verdict::Cancelled { reason } => ("cancelled", Some(reason)),
             Verdict::Retry { reason, .. } => ("retried", Some(reason)),
@@ -213,7 +249,7 @@ pub(super) fn outcome_columns(outcomes: &[&Ended<Effect>]) -> OutcomeColumns {
 pub(super) fn receipt_columns<'a>(outcomes: &[&'a Ended<Effect>]) -> (Vec<Option<&'a str>>, Vec<Option<&'a str>>) {
     let row = |outcome: &&'a Ended<Effect>| {
         let Some(receipt) = receipt(outcome) else { return (None, None) };
-        (Some(receipt.relay.as_str()), receipt.provider_message_id.as_ref().map(ProviderMessageId::as_str))
+        (Some(receipt.relay.as_str()), receipt.provider_message_id.as_deref())
     };
     outcomes.iter().map(row).collect()
 }

@@ -52,7 +52,7 @@ pub(crate) async fn hold_channels(
     channels.sort_by(|policy, other| policy.name.cmp(&other.name));
     let mut transaction = connection.begin().await?;
     let mut held = Vec::new();
-    for ChannelPolicy { name, max_age } in channels {
+    for ChannelPolicy { name, max_age, .. } in channels {
         // `dev` takes any later time of declaration for the start of a real service.
         let add =
             "insert into postrider.channels (name, max_age, errors, declared_at) values ($1, $2, '{}', '-infinity')

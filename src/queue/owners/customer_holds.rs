@@ -8,28 +8,38 @@ use postrider_actors::ChannelName;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-/// Holds or releases the endpoints of the customer `owner`, after its own hold has begun or ended. Returns those that
-/// changed. Any other owner has none.
+/// Holds or releases the endpoints of the customers among `owners`, after their own holds have begun or ended. Returns
+/// each customer whose endpoints have changed, with those endpoints.
 pub(super) async fn apply_to_endpoints(
     transaction: &mut PgConnection,
     channel: &ChannelName,
-    owner: &str,
-) -> Result<Vec<String>, sqlx::Error> {
-    let apply = sqlx::query_scalar(
-        "select postrider.apply_customer_hold(of_channel => $1, of_customer => $2, only_endpoint => null, is_recheck => false)",
+    owners: &[&str],
+) -> Result<Vec<(String, Vec<String>)>, sqlx::Error> {
+    let apply = sqlx::query_as(
+        "select o.owner, changed.endpoints
+           from pg_catalog.unnest($2::text[]) as o (owner)
+          cross join lateral postrider.apply_customer_hold(
+                    of_channel => $1, of_customer => o.owner, only_endpoint => null, is_recheck => false) as changed (endpoints)
+          where pg_catalog.cardinality(changed.endpoints) > 0",
     );
-    apply.bind(channel.as_str()).bind(owner).fetch_one(transaction).await
+    apply.bind(channel.as_str()).bind(owners).fetch_all(transaction).await
 }
 
-/// Brings the customer's hold up to date after an operator's hold of `owner` has ended, if that is an endpoint.
+/// Brings the customers' holds up to date after an operator's holds of `endpoints` have ended. `were_parts` says for
+/// each whether its hold was a part of its customer's. Other owners are ignored.
 pub(super) async fn follow_release(
     transaction: &mut PgConnection,
     channel: &ChannelName,
-    owner: &str,
-    was_part: bool,
+    endpoints: &[Uuid],
+    were_parts: &[bool],
 ) -> Result<(), sqlx::Error> {
-    let Ok(endpoint) = owner.parse::<Uuid>() else { return Ok(()) };
+    if endpoints.is_empty() {
+        return Ok(());
+    }
 
-    let follow = "select postrider.follow_endpoint_release(of_channel => $1, endpoint => $2, was_part => $3)";
-    sqlx::query(follow).bind(channel.as_str()).bind(endpoint).bind(was_part).execute(transaction).await.map(drop)
+    let follow = sqlx::query(
+        "select postrider.follow_endpoint_release(of_channel => $1, endpoint => e.id, was_part => e.was_part)
+           from rows from (pg_catalog.unnest($2::uuid[]), pg_catalog.unnest($3::boolean[])) as e (id, was_part)",
+    );
+    follow.bind(channel.as_str()).bind(endpoints).bind(were_parts).execute(transaction).await.map(drop)
 }

@@ -2,6 +2,7 @@
 //!
 //! A hold ends when its row is deleted. The trigger `postrider.end_hold` does the rest, for every way of releasing.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
 use chrono::{DateTime, Utc};
@@ -116,8 +117,8 @@ pub(crate) async fn hold_with_kind(
 
     if kind == HoldKind::Operator {
         // The history names a customer only if it has no endpoint to name.
-        let endpoints = customer_holds::apply_to_endpoints(&mut transaction, channel, owner).await?;
-        if !endpoints.is_empty() {
+        let mut changed = customer_holds::apply_to_endpoints(&mut transaction, channel, &[owner]).await?;
+        if let Some((_, endpoints)) = changed.pop() {
             held = endpoints;
         }
     } else if kind == HoldKind::Customer && held.is_empty() {
@@ -214,11 +215,39 @@ pub(crate) async fn lock_hold(
     channel: &ChannelName,
     owner: &str,
 ) -> Result<Option<HoldKind>, sqlx::Error> {
-    // The lane comes first, as in the statements that hold and release automatically.
-    let lane = "select from postrider.delivery_lanes l where l.channel = $1 and l.owner = $2 for no key update";
-    sqlx::query(lane).bind(channel.as_str()).bind(owner).execute(&mut *transaction).await?;
-    let hold = "select h.kind from postrider.delivery_holds h where h.channel = $1 and h.owner = $2 for update";
-    sqlx::query_scalar(hold).bind(channel.as_str()).bind(owner).fetch_optional(transaction).await
+    Ok(lock_holds(transaction, channel, &[owner]).await?.pop().map(|hold| hold.kind))
+}
+
+#[derive(sqlx::FromRow)]
+struct LockedHold {
+    owner: String,
+    kind: HoldKind,
+    /// The owner is an endpoint that is held because its customer is.
+    is_of_customer: bool,
+}
+
+async fn lock_holds(
+    transaction: &mut PgConnection,
+    channel: &ChannelName,
+    owners: &[&str],
+) -> Result<Vec<LockedHold>, sqlx::Error> {
+    // The lanes come first, as in the statements that hold and release automatically.
+    let lanes = sqlx::query(
+        "select from postrider.delivery_lanes l
+          where l.channel = $1 and l.owner = any ($2)
+          order by l.owner
+            for no key update",
+    );
+    lanes.bind(channel.as_str()).bind(owners).execute(&mut *transaction).await?;
+
+    let holds = sqlx::query_as(
+        "select h.owner, h.kind, h.customer is not null as is_of_customer
+           from postrider.delivery_holds h
+          where h.channel = $1 and h.owner = any ($2)
+          order by h.owner
+            for update",
+    );
+    holds.bind(channel.as_str()).bind(owners).fetch_all(transaction).await
 }
 
 /// Ends a hold of any kind. Within seconds the owner's deliveries go out again, the oldest first, few at first and then
@@ -237,40 +266,56 @@ pub async fn release(
     owner: &str,
     by: &Operator,
 ) -> Result<bool, sqlx::Error> {
-    let mut transaction = connection.begin().await?;
-    let mut released = Vec::new();
-    if let Some(kind) = lock_hold(&mut transaction, channel, owner).await? {
-        end_locked_hold(&mut transaction, channel, owner, kind).await?;
-        released.push(owner.to_owned());
-    }
-
-    let endpoints = customer_holds::apply_to_endpoints(&mut transaction, channel, owner).await?;
-    if !endpoints.is_empty() {
-        released = endpoints;
-    }
-
-    log_hold_actions(&mut transaction, "owner_released", channel, &released, by).await?;
-    transaction.commit().await?;
-    Ok(!released.is_empty())
+    Ok(!release_each(connection, channel, &[owner], by).await?.is_empty())
 }
 
-async fn end_locked_hold(
+/// Like [`release`], for many owners in a fixed number of statements. Returns those that were held.
+pub(crate) async fn release_each(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    owners: &[&str],
+    by: &Operator,
+) -> Result<Vec<String>, sqlx::Error> {
+    if owners.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    let mut transaction = connection.begin().await?;
+    let holds = lock_holds(&mut transaction, channel, owners).await?;
+    end_locked_holds(&mut transaction, channel, &holds).await?;
+
+    // The history names a customer only if it has no endpoint to name.
+    let mut released: BTreeMap<String, Vec<String>> =
+        holds.into_iter().map(|hold| (hold.owner.clone(), vec![hold.owner])).collect();
+    released.extend(customer_holds::apply_to_endpoints(&mut transaction, channel, owners).await?);
+
+    let logged: Vec<String> = released.values().flatten().cloned().collect();
+    log_hold_actions(&mut transaction, "owner_released", channel, &logged, by).await?;
+    transaction.commit().await?;
+    Ok(released.into_keys().collect())
+}
+
+async fn end_locked_holds(
     transaction: &mut PgConnection,
     channel: &ChannelName,
-    owner: &str,
-    kind: HoldKind,
+    holds: &[LockedHold],
 ) -> Result<(), sqlx::Error> {
-    let was_of_customer = is_held_with_customer(transaction, channel, owner).await?;
-    let end = "select postrider.release_owners(of_channel => $1, owners => array[$2])";
-    sqlx::query(end).bind(channel.as_str()).bind(owner).execute(&mut *transaction).await?;
-
-    if kind != HoldKind::Operator {
+    if holds.is_empty() {
         return Ok(());
     }
-    customer_holds::follow_release(transaction, channel, owner, was_of_customer).await
+
+    let owners: Vec<&str> = holds.iter().map(|hold| hold.owner.as_str()).collect();
+    let end = "select postrider.release_owners(of_channel => $1, owners => $2)";
+    sqlx::query(end).bind(channel.as_str()).bind(owners).execute(&mut *transaction).await?;
+
+    let of_operators = holds.iter().filter(|hold| hold.kind == HoldKind::Operator);
+    let (endpoints, were_parts): (Vec<Uuid>, Vec<bool>) =
+        of_operators.filter_map(|hold| Some((hold.owner.parse::<Uuid>().ok()?, hold.is_of_customer))).unzip();
+    customer_holds::follow_release(transaction, channel, &endpoints, &were_parts).await
 }
 
 /// Whether `owner` is an endpoint that is held because its customer is.
+#[cfg(any(feature = "embed", feature = "http"))]
 pub(crate) async fn is_held_with_customer(
     connection: &mut PgConnection,
     channel: &ChannelName,

@@ -5,12 +5,13 @@
 
 pub(super) mod abandon;
 pub(super) mod budget;
-pub(super) mod channel_holds;
+pub(crate) mod channel_holds;
 pub(super) mod counts;
 mod customer_holds;
 pub(super) mod expire;
 pub(super) mod holds;
 pub(super) mod lanes;
 pub(super) mod probes;
+mod refusals;
 pub(super) mod search;
 pub(super) mod signals;

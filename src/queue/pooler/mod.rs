@@ -1,5 +1,8 @@
 //! Checks that a database connection has a session of its own, before anything else uses the connection.
 //!
+//! A host needs this module only behind a pooler such as PgBouncer: [`record_through_transaction_pool`] to record, and
+//! [`connect_to_session`] to migrate by hand.
+//!
 //! PostgreSQL gives each connection one backend for its whole life, and a pooler in session mode does the same. A
 //! pooler in transaction mode lends a backend for each transaction. Everything that belongs to a session then fails
 //! silently; for example, a named prepared statement returns another statement's rows. Only a pooler's administrator

@@ -1,10 +1,17 @@
 //! The error of a call that recorded nothing and left its transaction usable.
 
+use std::borrow::Cow;
+use std::error::Error;
 use std::fmt;
 
 use serde::Deserialize;
+use sqlx::error::{DatabaseError, ErrorKind};
 
 const REMOVE_NUL_HINT: &str = "PostgreSQL cannot store a NUL character. Remove it.";
+/// The SQLSTATEs `invalid_schema_name` and `undefined_function`.
+const MISSING_SQLSTATES: [&str; 2] = ["3F000", "42883"];
+const NOT_MIGRATED_MESSAGE: &str =
+    "postrider: the database's schema is missing, or too old for this library: run `postrider migrate`";
 
 /// The reason why a message was not recorded. Your transaction is still usable, so you can commit the rest.
 ///
@@ -22,10 +29,35 @@ pub struct Refusal(pub(super) SqlDiagnostics);
 /// An error as `postrider.try_call` returns it. A missing part is empty.
 #[derive(Clone, PartialEq, Eq, Deserialize)]
 pub(super) struct SqlDiagnostics {
-    pub(super) code: String,
-    pub(super) message: String,
-    pub(super) detail: String,
-    pub(super) hint: String,
+    code: String,
+    message: String,
+    detail: String,
+    hint: String,
+}
+
+impl SqlDiagnostics {
+    /// Says what to do, if the error is about a missing schema or function of Postrider.
+    pub(super) fn explain_missing_schema(self) -> Self {
+        Self::for_missing_schema(&self.code, &self.message).unwrap_or(self)
+    }
+
+    fn for_missing_schema(code: &str, message: &str) -> Option<Self> {
+        // The server may translate its message, but not the names in it.
+        let is_missing = MISSING_SQLSTATES.contains(&code) && message.contains("postrider");
+        is_missing.then(|| Self {
+            code: code.to_owned(),
+            message: NOT_MIGRATED_MESSAGE.to_owned(),
+            detail: format!("PostgreSQL says: {message}."),
+            hint: String::new(),
+        })
+    }
+}
+
+/// Says what to do, if the server could not even call `try_call`. That error has aborted the transaction.
+pub(super) fn explain_missing_schema(error: sqlx::Error) -> sqlx::Error {
+    let from_server = error.as_database_error();
+    let explained = from_server.and_then(|error| SqlDiagnostics::for_missing_schema(&error.code()?, error.message()));
+    explained.map_or(error, |explained| Refusal(explained).into_sqlx_error())
 }
 
 impl Refusal {
@@ -77,9 +109,20 @@ impl Refusal {
     }
 
     /// Whether the message must change, for example its address. Otherwise the cause is in the database, such as a
-    /// missing privilege or your `lock_timeout`.
+    /// missing privilege, a schema that is too old, or your `lock_timeout`.
     pub fn is_about_message(&self) -> bool {
         matches!(self.code().get(..2), Some("22" | "54"))
+    }
+
+    /// The refusal as a [`sqlx::Error::Database`], for the calls that return sqlx's error.
+    pub(crate) fn into_sqlx_error(self) -> sqlx::Error {
+        RefusalInSqlx(self).into()
+    }
+
+    /// The refusal that [`into_sqlx_error`](Self::into_sqlx_error) has wrapped.
+    pub(crate) fn from_sqlx_error(error: &sqlx::Error) -> Option<&Self> {
+        let RefusalInSqlx(refusal) = error.as_database_error()?.try_downcast_ref()?;
+        Some(refusal)
     }
 }
 
@@ -100,4 +143,34 @@ impl fmt::Debug for Refusal {
     }
 }
 
-impl std::error::Error for Refusal {}
+impl Error for Refusal {}
+
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+struct RefusalInSqlx(Refusal);
+
+impl DatabaseError for RefusalInSqlx {
+    fn message(&self) -> &str {
+        self.0.message()
+    }
+
+    fn code(&self) -> Option<Cow<'_, str>> {
+        Some(self.0.code().into())
+    }
+
+    fn kind(&self) -> ErrorKind {
+        ErrorKind::Other
+    }
+
+    fn as_error(&self) -> &(dyn Error + Send + Sync + 'static) {
+        self
+    }
+
+    fn as_error_mut(&mut self) -> &mut (dyn Error + Send + Sync + 'static) {
+        self
+    }
+
+    fn into_error(self: Box<Self>) -> Box<dyn Error + Send + Sync + 'static> {
+        self
+    }
+}

@@ -6,7 +6,7 @@ use crate::model::event::RecordError;
 use crate::model::sqlstate::has_code;
 
 /// SQLSTATE `no_active_sql_transaction`.
-pub(super) const NO_TRANSACTION_SQLSTATE: &str = "25P01";
+const NO_TRANSACTION_SQLSTATE: &str = "25P01";
 
 /// sqlx does not know of a transaction that the host began with a statement, and its `begin` and `commit` would end
 /// that one. So the server says whether there is one.

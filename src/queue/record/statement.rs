@@ -5,8 +5,7 @@
 //! one JSON object.
 //!
 //! `try_call` plans its statement at each call. So the common calls give it only a short call of
-//! `postrider.call_with_json`, which keeps its plans. The schema of 0.10.0 lacks that function, and there they give it
-//! the whole statement.
+//! `postrider.call_with_json`, which keeps its plans.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use super::refusal::{Refusal, SqlDiagnostics};
+use super::refusal::{Refusal, SqlDiagnostics, explain_missing_schema};
 use crate::model::boxed::BoxFuture;
 use crate::queue::pooler::statement::query_scalar;
 
@@ -88,7 +87,7 @@ impl Statement {
         self.awaits_reading.store(false, Ordering::Relaxed);
         match serde_json::from_str(result) {
             Ok(TryCallResult::Value(ids)) => Ok(ids.into_iter().map(DeliveryId::from_uuid).collect()),
-            Ok(TryCallResult::Error(diagnostics)) => Err(Refusal(diagnostics)),
+            Ok(TryCallResult::Error(diagnostics)) => Err(Refusal(diagnostics.explain_missing_schema())),
             Err(_) => Err(Refusal::new(
                 UNREADABLE_RESULT_SQLSTATE,
                 "this text is not the statement's result, so the message may be recorded: pass the column `result` unchanged",
@@ -101,7 +100,8 @@ impl Statement {
         connection: &mut PgConnection,
     ) -> BoxFuture<'_, Result<Result<Vec<DeliveryId>, Refusal>, sqlx::Error>> {
         Box::pin(async move {
-            let result: String = query_scalar(self.sql).bind(self.parameter.as_str()).fetch_one(connection).await?;
+            let query = query_scalar(self.sql).bind(self.parameter.as_str());
+            let result: String = query.fetch_one(connection).await.map_err(explain_missing_schema)?;
             Ok(self.read(&result))
         })
     }

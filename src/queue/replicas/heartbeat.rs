@@ -16,6 +16,7 @@ use super::vitals::{PROGRAM_NAME, StoredActor, host_name};
 use super::{HEARTBEAT_TIMEOUT, Replica, Replicas};
 use crate::model::diagnosis::with_variables;
 use crate::model::directory::DirectoryTables;
+use crate::model::functions::REVISION;
 use crate::model::mutex::IgnorePoison;
 use crate::model::service::ChannelServingState;
 use crate::queue::connection::retry_on_deadlock::retry_on_deadlock;
@@ -78,23 +79,45 @@ impl Membership {
 
     /// Writes a heartbeat, and updates from the running replicas which channels this process leaves to others.
     async fn renew(&self, connection: &mut PgConnection, id: &str) -> Result<(), sqlx::Error> {
-        let replicas = match self.is_registered.load(Ordering::Relaxed) {
-            true => self.write_heartbeat(&mut *connection, id).await?,
-            false => self.register(&mut *connection, id).await?,
+        let replicas = if self.is_registered.load(Ordering::Relaxed) {
+            self.write_heartbeat(&mut *connection, id).await?
+        } else {
+            self.register(&mut *connection, id).await?
         };
         self.is_registered.store(true, Ordering::Relaxed);
         let Some(own) = replicas.iter().find(|replica| replica.id == id) else { return Ok(()) };
 
-        // A restore or a failover that has lost this process's row may have lost its channels too.
-        if self.started_at.locked().replace(own.started_at).is_some_and(|before| before != own.started_at) {
+        self.note_start_time(own.started_at);
+        self.note_other_senders(&replicas, own);
+
+        let idle_channels = self.find_idle_channels(connection, &replicas, own).await?;
+        self.leave_to_others(idle_channels);
+        Ok(())
+    }
+
+    /// A restore or a failover that has lost this process's row may have lost its channels too. The new row has another
+    /// start time, and the channels are then declared again.
+    fn note_start_time(&self, started_at: DateTime<Utc>) {
+        let before = self.started_at.locked().replace(started_at);
+        if before.is_some_and(|before| before != started_at) {
             self.is_declared.store(false, Ordering::Relaxed);
         }
+    }
 
+    fn note_other_senders(&self, replicas: &Replicas, own: &Replica) {
         *self.sent_by_host.locked() =
             self.services.keys().filter(|channel| replicas.is_served_by_host(channel)).cloned().collect();
         *self.other_senders.locked() =
             self.services.keys().map(|channel| (channel.clone(), replicas.count_other_senders(own, channel))).collect();
+    }
 
+    /// The channels that this process must leave to others, each with the reason.
+    async fn find_idle_channels(
+        &self,
+        connection: &mut PgConnection,
+        replicas: &Replicas,
+        own: &Replica,
+    ) -> Result<BTreeMap<String, String>, sqlx::Error> {
         // A process that lacks a setting leaves a channel to others only if one that could send there has ever run.
         // It never does so if it `drops` the channel's deliveries.
         let mut idle_channels = BTreeMap::new();
@@ -105,7 +128,11 @@ impl Membership {
                 idle_channels.insert(channel.clone(), reason);
             }
         }
+        Ok(idle_channels)
+    }
 
+    /// Stops the claims in `idle_channels`, allows them in all others, and logs each change.
+    fn leave_to_others(&self, idle_channels: BTreeMap<String, String>) {
         let mut idle_before = self.left_to_others.locked();
         for (channel, reason) in idle_channels.iter().filter(|(channel, _)| !idle_before.contains(*channel)) {
             tracing::warn!(%channel, "this process leaves the channel to others: {}", with_variables(reason));
@@ -114,7 +141,6 @@ impl Membership {
             tracing::info!(%channel, "this process sends in the channel now");
         }
         *idle_before = idle_channels.into_keys().collect();
-        Ok(())
     }
 
     /// Notes which channels are served and from which tables of accounts, and writes a heartbeat. Returns the running
@@ -162,6 +188,7 @@ impl Membership {
     async fn write_heartbeat(&self, connection: &mut PgConnection, id: &str) -> Result<Replicas, sqlx::Error> {
         let mut services = self.services.clone();
         for (channel, service) in &mut services {
+            service.revision = Some(REVISION);
             service.fault = self.faults.locked().get(channel).cloned();
         }
         let actors = self.actors.locked().clone();

@@ -5,7 +5,7 @@
 
 pub(super) mod heartbeat;
 pub(crate) mod others;
-pub(super) mod report;
+pub(crate) mod report;
 mod vitals;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -74,6 +74,11 @@ pub(in crate::queue) struct SettingsMismatch<'a> {
 }
 
 impl Replicas {
+    /// A replica of 0.11.0. Its `release` cannot tell, because later builds have had the same number.
+    pub(crate) fn find_of_0_11(&self) -> Option<&Replica> {
+        self.0.iter().find(|replica| replica.channels.values().any(|service| service.revision.is_none()))
+    }
+
     /// Iterates over them, the oldest first.
     pub fn iter(&self) -> impl Iterator<Item = &Replica> {
         self.0.iter()

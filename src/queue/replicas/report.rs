@@ -34,7 +34,7 @@ pub(crate) enum ReplicaState {
     Silent,
 }
 
-/// A process that delivers, as of its last heartbeat. Release 0.3.0 reports no host, program, pid or actors.
+/// A process that delivers, as of its last heartbeat.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "http", derive(utoipa::ToSchema))]
 pub(crate) struct ReplicaReport {
@@ -116,7 +116,6 @@ struct ReplicaRow {
 ///
 /// # Errors
 /// The database failed.
-#[doc(hidden)]
 pub async fn replicas_in_trouble(connection: &mut PgConnection) -> Result<Vec<ReplicaTrouble>, sqlx::Error> {
     Ok(replica_reports(connection).await?.iter().filter_map(ReplicaReport::problem_report).collect())
 }
@@ -168,10 +167,6 @@ impl ReplicaReport {
         let problems = if is_silent {
             let message = format!("silent: its last heartbeat was {}", ago(seen_at, now));
             Vec::from_iter((now - seen_at < RECENT_PROBLEM_WINDOW).then_some(message))
-        } else if actors.is_empty() {
-            // Release 0.3.0 reports only these faults.
-            let faulty = replica.channels().filter(|channel| replica.describe_fault(channel).is_some());
-            faulty.map(|channel| format!("{channel} cannot use the database")).collect()
         } else {
             describe_actor_problems(&actors, now)
         };

@@ -4,6 +4,9 @@
 //! workers would queue them until they time out. A queue shows earlier in the latency, as in TCP Vegas. So each *round*
 //! of responses is compared with a *baseline*, and the extension grows only while the two are alike.
 //!
+//! A round shows only the attempts that got a response. If a server keeps its workers for its first connections, those
+//! stay quick while all others wait. So an extension does not grow while one of its attempts is slow.
+//!
 //! A receiver that collapses must work off the requests of all replicas, so they divide the largest size among them.
 
 use std::time::{Duration, Instant};
@@ -25,13 +28,11 @@ const MAX_QUARTILE_RISE: f64 = 1.25;
 /// The mean shows a queue that only some kinds of messages enter. It needs more room, because it has all the jitter.
 const MAX_MEAN_RISE: f64 = 1.5;
 /// A receiver that takes this long gets no extension, because other owners may need the slots back soon.
-const SLOW_RESPONSE: Duration = Duration::from_secs(1);
+pub(super) const SLOW_RESPONSE: Duration = Duration::from_secs(1);
 /// So many slow responses in a row end the extension. The round of a collapsed receiver would end much later.
 const MAX_SLOW_IN_A_ROW: u32 = 8;
 /// If more than one response in this many is an error, the load may be the cause, whatever the status.
 const RESPONSES_PER_ERROR: u32 = 16;
-/// A firewall that counts by rate goes on refusing for a time after the extension has ended.
-const REFUSAL_DOUBT_DURATION: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
 pub(super) struct WindowExtension {
@@ -44,8 +45,6 @@ pub(super) struct WindowExtension {
     slow_in_a_row: u32,
     /// It does not grow before this time.
     suspended_until: Option<Instant>,
-    /// Until then, a permanent refusal may be the extension's doing.
-    refusals_doubted_until: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
@@ -81,8 +80,16 @@ impl WindowExtension {
         self.resize(self.size());
     }
 
-    /// Learns from an attempt that began as one of `in_flight`.
-    pub(super) fn observe_attempt(&mut self, in_flight: u32, signal: ReceiverSignal, took: Duration, now: Instant) {
+    /// Learns from an attempt that began as one of `in_flight`. `has_slow_attempt` looks at the attempts that are still
+    /// in flight, and runs only before a growth.
+    pub(super) fn observe_attempt(
+        &mut self,
+        in_flight: u32,
+        signal: ReceiverSignal,
+        took: Duration,
+        has_slow_attempt: impl FnOnce() -> bool,
+        now: Instant,
+    ) {
         match signal {
             ReceiverSignal::NotContacted => return,
             ReceiverSignal::Strained | ReceiverSignal::Unavailable => return self.suspend(now),
@@ -95,18 +102,8 @@ impl WindowExtension {
         if self.slow_in_a_row >= MAX_SLOW_IN_A_ROW {
             self.end();
         } else if self.round.is_complete() {
-            self.finish_round(now);
+            self.finish_round(has_slow_attempt, now);
         }
-    }
-
-    /// Learns from the permanent refusal of an attempt that began as one of `in_flight`. Returns whether the extension
-    /// may have caused it. That of another replica goes unnoticed.
-    pub(super) fn observe_refusal(&mut self, in_flight: u32, now: Instant) -> bool {
-        if in_flight > DEFAULT_MAX_WINDOW_SIZE {
-            self.suspend(now);
-            self.refusals_doubted_until = Some(now + REFUSAL_DOUBT_DURATION);
-        }
-        self.refusals_doubted_until > Some(now)
     }
 
     /// Takes the extension away until it is earned again. A round under little load goes on, so that single messages
@@ -125,7 +122,7 @@ impl WindowExtension {
     }
 
     /// Grows by a quarter of the size in use if the latency is flat, and shrinks by a fifth if not.
-    fn finish_round(&mut self, now: Instant) {
+    fn finish_round(&mut self, has_slow_attempt: impl FnOnce() -> bool, now: Instant) {
         let has_many_errors = self.round.errors * RESPONSES_PER_ERROR > self.round.responses();
         let Some(latency) = Latency::of(&mut self.round.latencies).filter(|_| !has_many_errors) else {
             self.round = Round::default();
@@ -142,7 +139,9 @@ impl WindowExtension {
 
         let shrunk = self.size() * 4 / 5;
         let grown = self.size().min(self.round.peak_in_flight) * 5 / 4;
-        self.resize(if may_grow { grown.max(shrunk) } else { shrunk });
+        let size = if may_grow { grown.max(shrunk) } else { shrunk };
+        let must_wait = size > self.size() && has_slow_attempt();
+        self.resize(if must_wait { self.size() } else { size });
         self.round = Round::default();
     }
 
@@ -201,7 +200,7 @@ mod tests {
     ) -> u32 {
         for nth in 0..attempts {
             let (signal, took) = respond(nth);
-            extension.observe_attempt(attempts, signal, took, now);
+            extension.observe_attempt(attempts, signal, took, || false, now);
         }
         extension.size()
     }
@@ -276,7 +275,7 @@ mod tests {
         let extension = &mut with_baseline(QUICK, now);
         assert_eq!(run_full_round(extension, now, |_| QUICK * 2), 64);
         for _ in 0..MIN_ROUND_RESPONSES {
-            extension.observe_attempt(1, ReceiverSignal::Accepted, QUICK * 2, now);
+            extension.observe_attempt(1, ReceiverSignal::Accepted, QUICK * 2, || false, now);
             extension.end();
         }
         assert_eq!(run_full_round(extension, now, |_| QUICK * 2), 80);
@@ -287,7 +286,7 @@ mod tests {
         let now = Instant::now();
         let extension = &mut largest(now);
         let sizes = [(); 8].map(|()| {
-            extension.observe_attempt(384, ReceiverSignal::Accepted, SLOW_RESPONSE, now);
+            extension.observe_attempt(384, ReceiverSignal::Accepted, SLOW_RESPONSE, || false, now);
             extension.size()
         });
         assert_eq!(sizes[6..], [384, 64]);
@@ -310,16 +309,17 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_beyond_the_plain_window_ends_an_extension_and_casts_doubt_on_those_of_the_next_minute() {
+    fn an_extension_keeps_its_size_while_one_of_its_attempts_is_slow() {
         let now = Instant::now();
-        let extension = &mut largest(now);
-        assert!(!extension.observe_refusal(64, now));
-        assert_eq!(extension.size(), 384);
-
-        assert!(extension.observe_refusal(65, now));
-        assert_eq!(run_full_round(extension, now, |_| QUICK), 64);
-        let is_doubted = |seconds| extension.observe_refusal(1, now + Duration::from_secs(seconds));
-        assert_eq!([59, 60].map(is_doubted), [true, false]);
+        let extension = &mut with_baseline(QUICK, now);
+        let sizes = [false, true, true, false].map(|has_slow_attempt| {
+            let attempts = extension.size();
+            for _ in 0..attempts {
+                extension.observe_attempt(attempts, ReceiverSignal::Accepted, QUICK, || has_slow_attempt, now);
+            }
+            extension.size()
+        });
+        assert_eq!(sizes, [80, 80, 80, 100]);
     }
 
     #[test]

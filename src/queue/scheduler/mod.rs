@@ -7,13 +7,13 @@
 
 mod body_size;
 mod busy_polling;
-mod direct;
 mod extension;
 mod lane;
 mod outages;
 mod plan;
 mod positions;
 mod receiver;
+mod refusals;
 mod retry_after;
 mod servers;
 #[cfg(test)]
@@ -34,19 +34,21 @@ pub(crate) use self::body_size::MEDIUM_BODY_BYTES;
 use self::body_size::{BodyRoom, BodySize};
 use self::busy_polling::BusyPolling;
 pub(super) use self::busy_polling::POLLING_PROMISE_DURATION;
+use self::extension::SLOW_RESPONSE;
 pub(super) use self::lane::{FIRST_PROBE_DELAY, Lane, LaneState, LaneUpdate, PROBE_INTERVAL};
 pub(super) use self::outages::{EndedOutages, OutageScope};
 pub(super) use self::plan::ClaimProgress;
 use self::positions::ClaimCursors;
 pub(super) use self::receiver::{FAILURES_BEFORE_PAUSE, PauseChange, SignalSummary};
-use self::retry_after::cap_delivery_wait;
+pub(super) use self::refusals::RefusalJudgement;
 pub(super) use self::retry_after::cap_owner_wait;
 pub(super) use self::statement::*;
 use self::turns::{OwnerPreference, SlotAllocator};
 use self::window::WindowSnapshot;
 use crate::model::limits::Limits;
 use crate::model::outage::OutageDetector;
-use crate::queue::outcome::effect::{Effect, receiver_signal};
+use crate::queue::outcome::effect::Effect;
+use crate::queue::outcome::report::receiver_signal;
 
 /// The part of a channel's policy that decides when its deliveries go.
 #[derive(Debug, Clone, Copy, Default)]
@@ -64,8 +66,6 @@ pub(super) struct SchedulerPolicy {
     pub(super) is_mail: bool,
     /// All deliveries go to the mail relays, or to the provider of a simple channel.
     pub(super) has_one_provider: bool,
-    /// A direct lease returns the value of this expression with each delivery.
-    pub(super) owner_details_sql: Option<&'static str>,
     /// Attempts may give their slots away while their receiver has room.
     pub(super) can_exceed_slots: bool,
 }
@@ -85,8 +85,6 @@ pub(super) struct Scheduler {
     latest_cooldown_until: Option<Instant>,
     /// The last claim of the longest due mail has filled all free slots.
     has_mail_backlog: bool,
-    /// Until then, no claim begins with a [`direct`] lease.
-    direct_cooldown_until: Option<Instant>,
     next_poll_at: Option<Instant>,
     busy_polling: BusyPolling,
     /// Used if the channel has one provider. Otherwise each receiver has its own.
@@ -106,8 +104,6 @@ struct InFlightAttempt {
     lease_ends: Instant,
     claimed_at: Instant,
     facts: ClaimedRowFacts,
-    /// Its transport allows no retry sooner.
-    min_retry_delay: Duration,
 }
 
 impl Scheduler {
@@ -137,7 +133,6 @@ impl Scheduler {
                 lease_ends: now + lease,
                 claimed_at: now,
                 facts,
-                min_retry_delay: Duration::ZERO,
             };
             self.attempts.insert(granted.token, attempt);
             granted
@@ -225,12 +220,15 @@ impl Scheduler {
 
     /// Gives an attempt's slot to another delivery of its owner. Without an outcome, the window keeps its size.
     pub(super) fn free_slot(&mut self, token: ClaimToken, ended: Option<&Ended<Effect>>, now: Instant) {
-        if let Some(InFlightAttempt { owner, window_at_start, .. }) = self.attempts.get_mut(&token)
-            && let Some(window_at_start) = window_at_start.take()
-        {
-            let end = ended.map(|ended| (receiver_signal(ended), ended.timing.sent_in.unwrap_or_default()));
-            self.turns.end_attempt(owner, window_at_start, end, now);
-        }
+        let Some(attempt) = self.attempts.get_mut(&token) else { return };
+        let Some(window_at_start) = attempt.window_at_start.take() else { return };
+        let owner = Arc::clone(&attempt.owner);
+
+        let end = ended.map(|ended| (receiver_signal(ended), ended.timing.sent_in.unwrap_or_default()));
+        let is_slow = |other: &InFlightAttempt| {
+            other.window_at_start.is_some() && other.claimed_at + SLOW_RESPONSE <= now && other.owner == owner
+        };
+        self.turns.end_attempt(&owner, window_at_start, end, || self.attempts.values().any(is_slow), now);
     }
 
     /// Forgets an attempt whose outcome is written, or which never began. Deliveries that waited for it may go now.
@@ -247,40 +245,8 @@ impl Scheduler {
         }
     }
 
-    /// Whether a permanent refusal may be due to an extended window, which then ends. A firewall may answer 403 above
-    /// its limit, so such a delivery deserves another attempt.
-    pub(super) fn blame_refusal_on_extension(&mut self, token: ClaimToken, now: Instant) -> bool {
-        let Some(InFlightAttempt { owner, window_at_start: Some(at_start), .. }) = self.attempts.get(&token) else {
-            return false;
-        };
-        self.turns.observe_refusal(owner, *at_start, now)
-    }
-
     pub(super) fn renew_lease(&mut self, token: ClaimToken, lease: Duration, now: Instant) {
         self.attempts.entry(token).and_modify(|attempt| attempt.lease_ends = attempt.lease_ends.max(now + lease));
-    }
-
-    /// The facts of a delivery in flight, and the time of its claim by this process's clock.
-    pub(super) fn claim_facts(&self, token: ClaimToken) -> Option<(ClaimedRowFacts, Instant)> {
-        self.attempts.get(&token).map(|attempt| (attempt.facts, attempt.claimed_at))
-    }
-
-    pub(super) fn set_min_retry_delay(&mut self, token: ClaimToken, wait: Duration) {
-        self.attempts.entry(token).and_modify(|attempt| attempt.min_retry_delay = wait);
-    }
-
-    /// The time until the next attempt of a delivery.
-    pub(super) fn retry_delay(&self, ended: &Ended<Effect>, max_age: Duration, now: Instant) -> Duration {
-        // Without senders, the caller of the queue has chosen the wait, and it is no backoff.
-        let has_senders = self.policy.slots > 0;
-        match (ended.verdict, self.attempts.get(&ended.token)) {
-            (Verdict::Retry { wait, owner_waits, .. }, Some(attempt)) if has_senders || owner_waits.is_some() => {
-                let left = attempt.facts.time_left(max_age).saturating_sub(now - attempt.claimed_at);
-                cap_delivery_wait(wait, owner_waits.unwrap_or_default(), left).max(attempt.min_retry_delay)
-            }
-            (Verdict::Retry { wait, .. } | Verdict::Defer { wait, .. }, _) => wait,
-            _ => Duration::ZERO,
-        }
     }
 
     /// Whether a key of this owner must give its slot back, and gets no handover.
@@ -431,13 +397,7 @@ mod tests {
         let claimed = vec![ClaimedDelivery { lease, facts: ClaimedRowFacts { body_bytes, ..Default::default() } }];
 
         let mut claim = scheduler.begin_claim(slots, postrider_actors::Search::All, now);
-        let leased = LeaseResult {
-            claimed,
-            facts: ChannelFacts::default(),
-            singles_left: false,
-            needs_turns: false,
-            searched_at: None,
-        };
+        let leased = LeaseResult { claimed, facts: ChannelFacts::default(), singles_left: false, searched_at: None };
         scheduler.apply_result(&mut claim, StatementResult::Leased(leased), now);
         scheduler.finish_claim(claim, LEASE_DURATION, now).remove(0)
     }
@@ -464,7 +424,7 @@ mod tests {
             &mut scheduler,
             Verdict::Retry { reason: Reason::Timeout, wait: LEASE_DURATION, owner_waits: retry_after },
         );
-        assert_eq!(scheduler.min_retry_delay(&ended), retry_after);
+        assert_eq!(scheduler.policy.min_wait_after_outage(&ended), retry_after);
     }
 
     #[test]

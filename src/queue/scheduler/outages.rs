@@ -9,10 +9,11 @@ use std::time::{Duration, Instant};
 use chrono::{DateTime, Utc};
 use postrider_actors::{Ended, Verdict};
 
-use super::Scheduler;
+use super::{Scheduler, SchedulerPolicy};
 use crate::model::outage::EndedAttempt;
 use crate::model::receiver_signal::ReceiverSignal;
-use crate::queue::outcome::effect::{Effect, receiver_signal};
+use crate::queue::outcome::effect::Effect;
+use crate::queue::outcome::report::receiver_signal;
 
 /// The receiver that had an outage.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,7 +46,7 @@ impl Scheduler {
             Some(receiver) if self.policy.is_adaptive => &mut receiver.outage,
             _ => return,
         };
-        let was_sent = ended.effect.as_ref().and_then(Effect::why_not_sent).is_none();
+        let was_sent = ended.report.not_sent.is_none();
         let since = match ended.verdict {
             Verdict::Succeeded if was_sent => outage.on_success(attempt),
             Verdict::Retry { .. } if receiver_signal(ended) != ReceiverSignal::NotContacted => {
@@ -63,21 +64,6 @@ impl Scheduler {
         }
     }
 
-    /// The end of an outage may shorten the wait after this attempt to this time. `None` if it may not shorten it.
-    pub(in crate::queue) fn min_retry_delay(&self, ended: &Ended<Effect>) -> Option<Duration> {
-        let Verdict::Retry { owner_waits, .. } = ended.verdict else { return None };
-        if receiver_signal(ended) == ReceiverSignal::NotContacted {
-            return None;
-        }
-        if self.policy.is_mail {
-            // A relay that hangs or refuses all mail causes long waits too. Any other mail with such a wait gains only
-            // one try.
-            return Some(Duration::ZERO);
-        }
-        let attempt = self.attempts.get(&ended.token)?;
-        Some(owner_waits.unwrap_or_default().max(attempt.min_retry_delay))
-    }
-
     pub(in crate::queue) fn take_ended_outages(&mut self) -> EndedOutages {
         std::mem::take(&mut self.ended_outages)
     }
@@ -86,5 +72,21 @@ impl Scheduler {
     pub(in crate::queue) fn on_retries_brought_forward(&mut self, unfinished: EndedOutages, now: Instant) {
         self.ended_outages.extend(unfinished);
         self.poll_after(Duration::ZERO, now);
+    }
+}
+
+impl SchedulerPolicy {
+    /// The end of an outage may shorten the wait after this attempt to this time. `None` if it may not shorten it.
+    pub(in crate::queue) fn min_wait_after_outage(&self, ended: &Ended<Effect>) -> Option<Duration> {
+        let Verdict::Retry { owner_waits, .. } = ended.verdict else { return None };
+        if receiver_signal(ended) == ReceiverSignal::NotContacted {
+            return None;
+        }
+        if self.is_mail {
+            // A relay that hangs or refuses all mail causes long waits too. Any other mail with such a wait gains only
+            // one try.
+            return Some(Duration::ZERO);
+        }
+        Some(owner_waits.unwrap_or_default().max(ended.min_retry_wait))
     }
 }

@@ -15,7 +15,6 @@ use postrider_actors::{DeliveryId, Lease, Search};
 use super::Scheduler;
 use super::body_size::BodySize;
 use super::busy_polling::FAST_POLL_INTERVAL;
-use super::direct::{DIRECT_COOLDOWN, DIRECT_FAILURE_COOLDOWN, MAX_DIRECT_DELIVERIES};
 use super::lane::{Lane, LaneAllowance, LaneState, LaneUpdate};
 use super::statement::*;
 use super::turns::{ClaimedShare, OwnerPreference};
@@ -32,10 +31,8 @@ const LONGEST_DUE_FIRST_STEPS: &[ClaimStep] = &[ClaimStep::LeaseLongestDue];
 /// The steps of every second claim in a backlog of mail, if owners need not take turns. They let a new mail pass the
 /// backlog.
 const LATEST_FIRST_STEPS: &[ClaimStep] = &[ClaimStep::Find, ClaimStep::LeaseLatest];
-/// The steps if owners take turns. A trickle needs only the first. Otherwise usually only `Find` and `LeaseShares` have
-/// something to do.
+/// The steps if owners take turns. Usually only `Find` and `LeaseShares` have something to do.
 const BY_OWNER_STEPS: &[ClaimStep] = &[
-    ClaimStep::LeaseDirectly,
     ClaimStep::Find,
     ClaimStep::Sweep,
     ClaimStep::LockLanes,
@@ -48,8 +45,6 @@ const BY_OWNER_STEPS: &[ClaimStep] = &[
 /// Each step plans one [`ClaimStatement`] at most.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ClaimStep {
-    /// Leases all due deliveries if they need no turns, and then ends the claim.
-    LeaseDirectly,
     /// Finds the owners of the newest due deliveries.
     Find,
     /// Finds the owners that a backlog hides.
@@ -172,7 +167,6 @@ impl Scheduler {
     fn plan_step(&mut self, claim: &mut ClaimProgress, now: Instant) -> Option<ClaimStatement> {
         let max_body_bytes = claim.largest.max_bytes();
         match claim.step {
-            ClaimStep::LeaseDirectly => self.plan_direct_lease(claim, now).map(ClaimStatement::Lease),
             ClaimStep::Find => {
                 Some(ClaimStatement::Find { from: claim.from, rows: claim.rows_to_find(), max_body_bytes })
             }
@@ -209,7 +203,6 @@ impl Scheduler {
             shares: claim.shares.clone(),
             slots: claim.slots,
             is_by_owner: true,
-            is_direct: false,
             exempt: Vec::new(),
             is_counted: false,
             suspect: self.suspect,
@@ -222,23 +215,6 @@ impl Scheduler {
         let slots = claim.slots.try_into().unwrap_or(u32::MAX);
         let whole_channel = OwnerShare { slots, from: claim.from, ..OwnerShare::default() };
         LeaseRequest { shares: vec![whole_channel], is_by_owner: false, ..self.plan_lease_by_owner(claim) }
-    }
-
-    /// `None` if the claim must begin in turns. A search from the front always does, because it renews the line of
-    /// owners.
-    fn plan_direct_lease(&mut self, claim: &ClaimProgress, now: Instant) -> Option<LeaseRequest> {
-        let room = self.room_for_direct_lease(claim.slots, now);
-        if room == 0 || claim.from.is_none() {
-            return None;
-        }
-
-        // A statement that fails reports no result, so this stays in that case.
-        self.direct_cooldown_until = Some(now + DIRECT_FAILURE_COOLDOWN);
-
-        // The further row shows whether more are due.
-        let slots = room + 1;
-        let whole_channel = OwnerShare { slots: slots as u32, from: claim.from, ..OwnerShare::default() };
-        Some(LeaseRequest { shares: vec![whole_channel], slots, is_direct: true, ..self.plan_lease_longest_due(claim) })
     }
 
     /// Allocates the slots to the owners in line. `None` if no delivery may begin.
@@ -318,17 +294,6 @@ impl Scheduler {
         // The next search begins at the last of these. A suspect has left its place, so it is sorted first.
         claim.claimed.sort_by_key(|row| (!row.facts.is_suspect, row.facts.ready_at));
 
-        if claim.step == ClaimStep::LeaseDirectly {
-            // A hold or a lane keeps the statement from searching.
-            let Some(searched_at) = leased.searched_at.filter(|_| !leased.needs_turns) else {
-                self.direct_cooldown_until = Some(now + DIRECT_COOLDOWN);
-                return;
-            };
-            self.direct_cooldown_until = None;
-            self.cursors.for_any_size().advance(searched_at, None);
-            claim.steps_left = &[];
-        }
-
         if leased.singles_left {
             // The suspects or large bodies that were left out took up slots, and other deliveries may be behind them.
             self.cursors.request_rewind(None, claim.largest);
@@ -362,9 +327,6 @@ impl Scheduler {
         if claim.in_turns {
             let served = claim.claimed_by_owner();
             self.turns.requeue_served_owners(&claim.shares, &served, now);
-            if claim.claimed.len() > served.len().min(MAX_DIRECT_DELIVERIES) {
-                self.direct_cooldown_until = self.direct_cooldown_until.max(Some(now + DIRECT_COOLDOWN));
-            }
         }
         self.choose_next_preference(&claim, now);
         if claim.leaves_slots && claim.is_full() {

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use super::extension::WindowExtension;
 use super::lane::LaneState;
+use super::refusals::RefusalDoubt;
 use super::window::ConcurrencyWindow;
 use crate::model::outage::OutageDetector;
 use crate::model::receiver_signal::ReceiverSignal;
@@ -54,6 +55,7 @@ pub(super) struct ReceiverHealth {
     pub(super) window: ConcurrencyWindow,
     pub(super) extension: WindowExtension,
     pub(super) outage: OutageDetector,
+    pub(super) refusal_doubt: Option<RefusalDoubt>,
     /// The attempts in a row that found it unavailable.
     failures: u32,
     responded_at: Option<Instant>,

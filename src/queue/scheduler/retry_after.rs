@@ -1,26 +1,11 @@
-//! Keeps a wait from outlasting a delivery. A backoff takes at most half of the time that is left. A Retry-After that
-//! fits is obeyed, and a longer one is cut like a backoff.
+//! Keeps the Retry-After of an owner from outlasting its deliveries. `actors/src/retry_wait.rs` decides the wait of the
+//! delivery that got the response.
 
 use std::time::Duration;
 
-use postrider_actors::internal::{MIN_TIME_LEFT_FOR_RETRY, cap_wait_before_expiry};
+use postrider_actors::internal::MIN_TIME_LEFT_FOR_RETRY;
 
 use super::lane::{MAX_OWNER_WAIT, PROBE_INTERVAL};
-
-/// With less time left, a backoff is not cut. Each halving costs a dead receiver another try, and these would gain only
-/// seconds.
-const MIN_TIME_LEFT_TO_CAP_BACKOFF: Duration = Duration::from_secs(10);
-
-/// The wait of the delivery that got the response. `wait` is the longer of its backoff and `retry_after`.
-pub(in crate::queue) fn cap_delivery_wait(wait: Duration, retry_after: Duration, time_left: Duration) -> Duration {
-    if retry_after > time_left {
-        cap_wait_before_expiry(wait, time_left)
-    } else if time_left > MIN_TIME_LEFT_TO_CAP_BACKOFF {
-        cap_wait_before_expiry(wait, time_left).max(retry_after)
-    } else {
-        wait
-    }
-}
 
 /// The wait of all deliveries of the owner, if the first of them expires after `time_left`.
 pub(in crate::queue) fn cap_owner_wait(retry_after: Duration, time_left: Duration) -> Duration {
@@ -29,7 +14,7 @@ pub(in crate::queue) fn cap_owner_wait(retry_after: Duration, time_left: Duratio
         // That delivery is beyond help, but it hides the next one.
         retry_after.min(PROBE_INTERVAL)
     } else if retry_after + MIN_TIME_LEFT_FOR_RETRY > time_left {
-        cap_wait_before_expiry(retry_after, time_left)
+        retry_after.min(time_left / 2)
     } else {
         retry_after
     }

@@ -15,8 +15,7 @@ pub(in crate::queue) type QueuePosition = Option<DateTime<Utc>>;
 /// The deliveries or owners that one search reads.
 pub(in crate::queue) const SEARCH_LIMIT: usize = 256;
 
-/// A claim runs them in this order, after a direct `Lease` if it tries one. Most claims need only `Lease`, or `Find`
-/// and `Lease`.
+/// A claim runs them in this order. Most claims need only `Lease`, or `Find` and `Lease`.
 #[derive(Debug)]
 pub(in crate::queue) enum ClaimStatement {
     /// Reads the newest due deliveries, back to `from`, and skips those whose body has more bytes than
@@ -104,9 +103,6 @@ pub(in crate::queue) struct LeaseRequest {
     pub(in crate::queue) slots: usize,
     /// If not, the only share is of the whole channel. It takes nothing if the channel has lanes.
     pub(in crate::queue) is_by_owner: bool,
-    /// It takes nothing unless fewer than `slots` deliveries are due, each for another owner: see
-    /// [`direct`](super::direct).
-    pub(in crate::queue) is_direct: bool,
     /// Deliveries that need no turn.
     pub(in crate::queue) exempt: Vec<Uuid>,
     /// Other replicas count these attempts.
@@ -134,8 +130,6 @@ pub(in crate::queue) struct LeaseResult {
     pub(in crate::queue) facts: ChannelFacts,
     /// More suspects or large bodies were due. They were left out, but took up slots of other deliveries.
     pub(in crate::queue) singles_left: bool,
-    /// A direct lease has taken nothing, because too many deliveries were due, or two of one owner.
-    pub(in crate::queue) needs_turns: bool,
     /// The time of the claim; `None` if a hold or a lane kept it from reading the longest due.
     pub(in crate::queue) searched_at: Option<DateTime<Utc>>,
 }
@@ -146,31 +140,14 @@ pub(in crate::queue) struct ClaimedDelivery {
     pub(in crate::queue) facts: ClaimedRowFacts,
 }
 
-/// The facts about a claimed delivery that its lease does not carry.
+/// The facts about a claimed delivery that the scheduler keeps until the attempt's outcome is stored.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct ClaimedRowFacts {
+pub(in crate::queue) struct ClaimedRowFacts {
     pub(in crate::queue) ready_at: DateTime<Utc>,
     pub(in crate::queue) claimed_at: DateTime<Utc>,
     /// The delivery's last two leases ran out.
     pub(in crate::queue) is_suspect: bool,
     pub(in crate::queue) age: Duration,
-    /// The end of the delivery's own maximum age.
-    pub(in crate::queue) expires_at: Option<DateTime<Utc>>,
-    /// The remaining facts are read only in a mail channel.
-    pub(crate) body_bytes: i32,
-    /// An earlier attempt may have reached the receiver.
-    pub(crate) was_unanswered: bool,
-    /// An earlier attempt has failed or was deferred.
-    pub(crate) has_error: bool,
-    pub(crate) event: Option<Uuid>,
-    /// The delay that a mail was recorded with.
-    pub(crate) delay_seconds: u32,
-}
-
-impl ClaimedRowFacts {
-    /// The time from the claim until the delivery expires, in a channel with this maximum age.
-    pub(in crate::queue) fn time_left(&self, max_age: Duration) -> Duration {
-        let own = self.expires_at.map_or(max_age, |at| (at - self.claimed_at).to_std().unwrap_or_default());
-        own.min(max_age.saturating_sub(self.age))
-    }
+    /// It is read only in a mail channel.
+    pub(in crate::queue) body_bytes: i32,
 }

@@ -199,22 +199,6 @@ impl SlotAllocator {
         })
     }
 
-    /// How many different owners, up to `wanted`, may each begin an attempt, whichever they are. Zero while an owner
-    /// waits.
-    pub(super) fn room_for_any_owners(&self, wanted: u32, now: Instant) -> u32 {
-        let [healthy, refusing, silent] = self.load;
-        let failing_slots = self.policy.slots.div_ceil(FAILING_SLOTS_DIVISOR);
-        let room = wanted.min(failing_slots.saturating_sub(refusing.max(silent)));
-
-        // The last of them finds the others in flight. An idle owner needs no test, because each window allows one
-        // attempt.
-        let load = [healthy + room.saturating_sub(1), refusing, silent];
-        let may_begin =
-            |owner: &OwnerEntry| owner.waiting.is_none() && self.has_room(&owner.receiver, owner.in_flight, &load);
-        let is_sweeping = self.sweep.time_until_next_step(now).is_some();
-        if !is_sweeping && self.owners.values().all(may_begin) { room } else { 0 }
-    }
-
     /// The first `limit` owners in line whose lanes must be asked.
     pub(super) fn next_paced_owners(&self, preference: OwnerPreference, limit: usize, now: Instant) -> Vec<Arc<str>> {
         let mut paced: Vec<_> = self.eligible_owners(now).filter(|(.., waiting)| waiting.is_paced).collect();
@@ -394,11 +378,9 @@ impl SlotAllocator {
         Some(at_start)
     }
 
-    /// Notes a permanent refusal. Returns whether the owner's extension may have caused it.
-    pub(super) fn observe_refusal(&mut self, owner: &str, at_start: WindowSnapshot, now: Instant) -> bool {
-        let can_extend = self.policy.is_adaptive && self.configured_max_in_flight().is_none();
-        let receiver = self.receiver_mut(owner).filter(|_| can_extend);
-        receiver.is_some_and(|receiver| receiver.extension.observe_refusal(at_start.in_flight, now))
+    /// Whether windows can get an extension in this channel.
+    pub(super) fn can_extend(&self) -> bool {
+        self.policy.is_adaptive && self.configured_max_in_flight().is_none()
     }
 
     /// Limits extensions by the payload and the server of an attempt that has begun.
@@ -423,6 +405,7 @@ impl SlotAllocator {
         name: &str,
         at_start: WindowSnapshot,
         end: Option<(ReceiverSignal, Duration)>,
+        has_slow_attempt: impl FnOnce() -> bool,
         now: Instant,
     ) {
         self.load[at_start.condition as usize] -= 1;
@@ -440,7 +423,7 @@ impl SlotAllocator {
             owner.receiver.window.observe_attempt(at_start, signal, took, max_size);
             owner.receiver.window.expire_overload(signal, now);
             if configured_max.is_none() {
-                owner.receiver.extension.observe_attempt(at_start.in_flight, signal, took, now);
+                owner.receiver.extension.observe_attempt(at_start.in_flight, signal, took, has_slow_attempt, now);
             }
         } else if !is_adaptive && owner.in_flight == 0 && owner.waiting.is_none() {
             self.owners.remove(name);
@@ -536,7 +519,13 @@ mod tests {
         for _ in 0..20 {
             let count = offered_slots(&turns, now);
             for at_start in begin_attempts(&mut turns, "ann", count) {
-                turns.end_attempt("ann", at_start, Some((ReceiverSignal::Accepted, Duration::from_millis(100))), now);
+                turns.end_attempt(
+                    "ann",
+                    at_start,
+                    Some((ReceiverSignal::Accepted, Duration::from_millis(100))),
+                    || false,
+                    now,
+                );
             }
         }
         turns
@@ -560,7 +549,13 @@ mod tests {
         let mut turns = SlotAllocator::new(SchedulerPolicy { is_adaptive: true, ..policy });
         for count in [4, 8, 16, 32, 64, 64, 64] {
             for at_start in begin_attempts(&mut turns, "ann", count) {
-                turns.end_attempt("ann", at_start, Some((ReceiverSignal::Accepted, Duration::from_millis(100))), now);
+                turns.end_attempt(
+                    "ann",
+                    at_start,
+                    Some((ReceiverSignal::Accepted, Duration::from_millis(100))),
+                    || false,
+                    now,
+                );
             }
         }
         let has_room = |in_flight| turns.has_room(&turns.owners["ann"].receiver, in_flight, &[in_flight, 0, 0]);
@@ -603,7 +598,7 @@ mod tests {
         let now = Instant::now();
         turns.add_attempt("ann");
         let at_start = turns.begin_attempt("ann").unwrap();
-        turns.end_attempt("ann", at_start, None, now);
+        turns.end_attempt("ann", at_start, None, || false, now);
         turns.add_due_owners(&[], None, true, now + Duration::from_secs(119 * 60));
         assert!(turns.receiver_mut("ann").is_some());
         turns.add_due_owners(&[], None, true, now + Duration::from_secs(120 * 60));
@@ -622,7 +617,7 @@ mod tests {
             let snapshots: Vec<_> = (0..attempts).map(begin).collect();
             for at_start in snapshots {
                 let now = start + Duration::from_secs(minute * 60);
-                turns.end_attempt("ann", at_start, Some((signal, Duration::ZERO)), now);
+                turns.end_attempt("ann", at_start, Some((signal, Duration::ZERO)), || false, now);
             }
             turns.receiver_mut("ann").unwrap().window.size()
         };

@@ -19,7 +19,6 @@ use crate::queue::ordering::wake::wake_heads;
 use crate::queue::row_security::{self, RowAccess};
 use crate::queue::rows::interval;
 use crate::queue::upkeep::progress::{CleanupCursor, CleanupProgress, CleanupScan};
-use crate::queue::upkeep::unpark::unpark_legacy_deliveries;
 use crate::queue::{bodies, owners};
 
 /// Erases overdue secrets. Also returns the time, and the oldest transaction that a snapshot of this database or of a
@@ -128,7 +127,6 @@ async fn clean_up_channels(
             }
             unblocked => unblocked?,
         }
-        cleaned.more |= unpark_legacy_deliveries(&mut *connection, &channel, limit).await? >= limit.unsigned_abs();
 
         for (status, age) in [
             (Status::Succeeded, retention.succeeded),
@@ -249,7 +247,7 @@ async fn delete_old_deliveries(
 
 /// Forgets keys together with their latest delivery. A key stays if it has unfinished deliveries or waits for the end
 /// of a lease. If a host records to a forgotten key, the key begins anew.
-pub(in crate::queue) async fn delete_finished_keys(
+async fn delete_finished_keys(
     connection: &mut PgConnection,
     channel: &str,
     deleted: &[(&str, i64)],

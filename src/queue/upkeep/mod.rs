@@ -3,4 +3,3 @@
 pub mod audit;
 pub(super) mod clean_up;
 pub(super) mod progress;
-mod unpark;

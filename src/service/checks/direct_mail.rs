@@ -2,6 +2,7 @@
 //!
 //! A relay's text is never stored, so only the process that sends can show it.
 
+use postrider_actors::internal::with_own_report;
 use postrider_actors::{DeliveryId, Outcome};
 use uuid::Uuid;
 
@@ -11,7 +12,7 @@ use crate::model::cause::ErrorCause;
 use crate::model::diagnosis::AttemptError;
 use crate::model::names;
 use crate::outbound::oauth::TokenError;
-use crate::outbound::{refusal_log, track_last_request};
+use crate::outbound::refusal_log;
 use crate::service::failure::{Exit, Failure};
 use crate::service::settings::Settings;
 
@@ -57,7 +58,7 @@ pub fn send<'a>(settings: &'a Settings, to: &'a str, page: &'a str) -> BoxFuture
 /// the next step.
 async fn send_once(mailer: &Mailer, letter: &Letter) -> Result<u16, Vec<String>> {
     let sending = mailer.send(DeliveryId::from_uuid(Uuid::now_v7()), letter);
-    let ((outcome, last), mut details) = refusal_log::capture(track_last_request(sending)).await;
+    let ((outcome, last), mut details) = refusal_log::capture(with_own_report(sending)).await;
     let reason = match outcome {
         Outcome::Succeeded => return Ok(last.code.map_or(0, |code| code.get())),
         Outcome::Retry { reason, .. }
@@ -65,11 +66,13 @@ async fn send_once(mailer: &Mailer, letter: &Letter) -> Result<u16, Vec<String>>
         | Outcome::Failed { reason }
         | Outcome::Cancelled { reason } => reason,
     };
+    let cause = ErrorCause::of_report(&last);
+
     // A refusal's text does not say which of the settings for OAuth is wrong or missing.
     let concerns_token = TokenError::is_from_issuer(reason)
-        || matches!(last.cause, Some(ErrorCause::FreshTokenRefused | ErrorCause::TokenRequired));
+        || matches!(cause, Some(ErrorCause::FreshTokenRefused | ErrorCause::TokenRequired));
     if details.is_empty() || concerns_token {
-        details.push(AttemptError::from_reason(reason, last.cause).describe(names::EMAIL));
+        details.push(AttemptError::from_reason(reason, cause).describe(names::EMAIL));
     }
     Err(details)
 }

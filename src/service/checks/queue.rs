@@ -16,7 +16,6 @@ use crate::queue::{
     HeldChannel, HoldKind, MissingRights, SchemaError, check_function_privileges, declared, has_identity_schema,
     held_channels, holds, read_restore, row_security,
 };
-use crate::schema::has_retired_indexes;
 use crate::service::database::{Database, check_schema, check_table_privileges};
 use crate::service::database::{missing_identity_schema_failure, schema_failure};
 
@@ -87,13 +86,6 @@ pub async fn run_checks(connection: &mut PgConnection) -> Result<Vec<CheckResult
     let restore = read_restore(connection).await?;
     checks.extend(restore.map(|_| CheckResult::warn("restore", RESTORED_MESSAGE, restore_advice())));
     checks.extend(check_held_channels(&held_channels(connection).await?));
-    if has_retired_indexes(connection).await? {
-        checks.push(CheckResult::warn(
-            "indexes",
-            "the deliveries still have the indexes of 0.3.0, which slow down recording",
-            "run `postrider migrate` again when the last replica of 0.3.0 has stopped",
-        ));
-    }
     Ok(checks)
 }
 

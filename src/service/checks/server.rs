@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use sqlx::PgConnection;
 
 use super::check::CheckResult;
-use crate::queue::oldest_supported_server;
+use crate::schema::oldest_supported_server;
 
 const CHECKED_PG_SETTINGS: [&str; 10] = [
     "server_version",

@@ -267,6 +267,7 @@ async fn check_relay_logins(smtp: &Smtp) -> Vec<CheckResult> {
 /// The next step for an operator whose relay failed its test without a known cause.
 fn relay_fix_hint(reason: Reason) -> &'static str {
     match reason {
+        Reason::Declared(kind) => kind.meaning(),
         Reason::Code(code) => code.kind().map_or(ErrorCause::SessionRefused.message(), |kind| kind.meaning()),
         Reason::Secret => {
             "create the file that --smtp-url (POSTRIDER_SMTP_URLS) names, with the password or token as its only line"

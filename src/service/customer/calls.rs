@@ -35,7 +35,7 @@ where
         loop {
             let attempt = action.clone()(caller.clone());
             let result = attempt.await;
-            if !matches!(result, Err(ActionError::LockTimeout)) || !retries.wait().await {
+            if !matches!(result, Err(ActionError::LockTimeout | ActionError::CutOff)) || !retries.wait().await {
                 return result.map_err(CustomerError::from_action);
             }
         }

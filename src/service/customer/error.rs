@@ -43,7 +43,7 @@ impl CustomerError {
             ActionError::Forbidden(why) => Self::Forbidden(why),
             ActionError::Conflict(why) => Self::Conflict(why),
             ActionError::Invalid(why) => Self::Invalid(why),
-            ActionError::LockTimeout | ActionError::TestResultUnknown => Self::Busy,
+            ActionError::LockTimeout | ActionError::CutOff | ActionError::TestResultUnknown => Self::Busy,
             ActionError::Unavailable(error) => {
                 tracing::debug!(%error, "the database did not answer a customer's call");
                 Self::Busy

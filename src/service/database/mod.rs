@@ -120,7 +120,7 @@ impl Database {
 
 /// Checks that the schema fits this release. If the role may not read it, the error says what to grant.
 pub async fn check_schema(connection: &mut PgConnection) -> Result<(), SchemaError> {
-    let checked = crate::queue::check_schema(&mut *connection).await;
+    let checked = crate::schema::check_schema(&mut *connection).await;
     if matches!(&checked, Err(SchemaError::Database(error)) if is_permission_denied(error)) {
         check_table_privileges(connection).await?;
     }

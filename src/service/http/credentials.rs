@@ -8,7 +8,7 @@ use clap::ValueEnum;
 use icu_normalizer::ComposingNormalizerBorrowed;
 use uuid::Uuid;
 
-use crate::keys::text_file::{self, SMALL};
+use crate::keys::text_file::reading::{self, SMALL};
 use crate::queue::Operator;
 use crate::service::failure::{Exit, Failure};
 use crate::web::admin::{Role, Visitor};
@@ -66,7 +66,7 @@ impl AdminCredentials {
     /// Reads the file. If several lines have the same name, the last one counts, so a new password can be appended.
     pub(super) fn read(file: &Path) -> Result<CredentialsFile, Failure> {
         let refused = || Failure::new(Exit::Usage, "cannot use --admin-credentials (POSTRIDER_ADMIN_CREDENTIALS)");
-        let text = text_file::read(file, SMALL).map_err(|error| refused().because(&error))?;
+        let text = reading::read(file, SMALL).map_err(|error| refused().because(&error))?;
         let (credentials, bad_line) = Self::from_lines(&text, parse_line);
         let bad_line = bad_line.map(|BadLine { number, .. }| {
             refused()
@@ -107,7 +107,7 @@ impl AdminCredentials {
     fn from_lines(text: &str, parse: impl Fn(&str) -> Option<AdminCredential>) -> (Self, Option<BadLine<'_>>) {
         let mut credentials: Vec<AdminCredential> = Vec::new();
         let mut bad_line = None;
-        for (number, line) in text_file::lines(text).filter(|(_, line)| !line.starts_with('#')) {
+        for (number, line) in reading::lines(text).filter(|(_, line)| !line.starts_with('#')) {
             let name = line.split(':').next().unwrap_or_default().trim();
             credentials.retain(|known| known.name() != name);
             match parse(line) {

@@ -153,7 +153,7 @@ impl Settings {
                 self.apply_to_policy(policy).for_engine()
             })
             .collect();
-        Ok(self.subsystem_config().engine.prove_timed(&policies)?)
+        Ok(self.subsystem_config().engine.prove(&policies)?)
     }
 
     pub(crate) fn subsystem_config(&self) -> SubsystemConfig {

@@ -51,13 +51,13 @@ pub(super) fn add_recording(
     let keyless: Vec<Arc<dyn Channel>> = kinds
         .into_iter()
         .map(|kind| Arc::new(Keyless { kind, directory: parts.directory(), warned: Once::new() }) as Arc<dyn Channel>)
-        .filter(|channel| !host_channels.contains(&channel.name()))
+        .filter(|channel| !host_channels.contains(channel.policy().name()))
         .collect();
 
     // `serve` must learn that this process has its own accounts, or it would take their waiting mail for obsolete.
     let has_own_tables = parts.directory().tables() == DirectoryTables::Host;
     let channels = channels.with_policies(|policy| {
-        let is_keyless = keyless.iter().any(|channel| channel.name() == *policy.name());
+        let is_keyless = keyless.iter().any(|channel| channel.policy().name() == policy.name());
         if is_keyless && has_own_tables { policy.with_directory_tables(Some(DirectoryTables::Host)) } else { policy }
     });
     channels.with_recording_only(keyless)
@@ -108,7 +108,7 @@ impl Keyless {
 
     fn warn_once(&self, event: &Occurred<'_>, why: &dyn std::fmt::Display) {
         self.warned.call_once(|| {
-            tracing::warn!("the event {} causes no delivery in {}, because {why}", event.kind(), self.name());
+            tracing::warn!("the event {} causes no delivery in {}, because {why}", event.kind(), self.policy().name());
         });
     }
 

@@ -10,7 +10,7 @@ use super::relay_lists::RelayLists;
 use super::relay_url::setting_name;
 use crate::channels::mail::announcement::reference_announcement;
 use crate::channels::mail::content::Letterhead;
-use crate::channels::mail::links::{LinkKeyProblem, LinkKeys, Links, Page, Pages};
+use crate::channels::mail::links::{LinkKeys, Links, Page, Pages};
 #[cfg(feature = "cli")]
 use crate::channels::mail::relays::Relay;
 use crate::channels::mail::relays::{Smtp, SmtpConfig, SmtpSetupError};
@@ -19,7 +19,8 @@ use crate::channels::{Announcement, Email};
 use crate::host::channel::Channel;
 use crate::identity::ReferenceDirectory;
 use crate::identity::directory::Directory;
-use crate::keys::text_file::{self, SMALL};
+use crate::keys::link_key::LinkKeyProblem;
+use crate::keys::text_file::reading::{self, SMALL};
 use crate::service::failure::{Exit, Failure};
 use crate::service::settings::Settings;
 use crate::service::settings::given_keys;
@@ -207,7 +208,7 @@ impl Settings {
             let keys = given_keys::read_secrets(&self.link_keys);
             return keys.map(|keys| LinkKeys::new(&keys).ok()).map_err(|error| {
                 let failure = usage_failure("cannot use --link-key (POSTRIDER_LINK_KEYS)", &error);
-                let length = text_file::read_line(&error.path, SMALL).map(|line| line.len());
+                let length = reading::read_line(&error.path, SMALL).map(|line| line.len());
                 let malformed = matches!(error.problem, LinkKeyProblem::Length | LinkKeyProblem::NotHexNorBase64);
                 match length.ok().filter(|_| malformed) {
                     Some(length) => failure.advise(format!(

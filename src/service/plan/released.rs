@@ -27,7 +27,7 @@ const EXPECTED_PLAN_EFFECTS: &[(&str, &str, &str, &[&str])] = &[
     ("backoff-cap", "BACKOFF_CAP", "30m", &["backoff 10s..1800s"]),
     ("backoff-first", "BACKOFF_FIRST", "2s", &["backoff 2s..3600s"]),
     ("batch", "BATCH", "7", &["batch 7"]),
-    // 0.3.0 left all mail alone, and 0.4.0 limited all of it. Urgent mail would expire under the limit.
+    // A bare number leaves `email` alone, because urgent mail would expire under the limit.
     ("channel-per-second", "CHANNEL_PER_SECOND", "5", &["channel rate: logout=5 announcement=5 ssf_push=5 scim=5 webhook=5"]),
     ("channel-per-second", "CHANNEL_PER_SECOND", "email=1,email=2", &["channel rate: email=2"]),
     ("channel-per-second", "CHANNEL_PER_SECOND", "9,announcement=5", &["channel rate: logout=9 announcement=5 ssf_push=9 scim=9 webhook=9"]),

@@ -11,8 +11,9 @@ use crate::service::failure::{Exit, Failure};
 use crate::service::settings::Settings;
 use crate::service::settings::given_keys::{self, Key};
 
-/// Common load balancers close an idle connection after 60 s. Only webhooks keep theirs so long: a connection that a
-/// NAT has forgotten costs a timeout and a backoff, and a logout or a revocation must not wait for those.
+/// The longest `Keep-Alive` that counts, because common load balancers close an idle connection after 60 s. Only
+/// webhooks keep theirs so long: a connection that a NAT has forgotten costs a timeout and a backoff, and a logout or a
+/// revocation must not wait for those.
 const MAX_IDLE_TIME: Duration = Duration::from_secs(55);
 
 pub(crate) fn build_channel(settings: &Settings, key: WebhookKey) -> Result<Arc<dyn Channel>, Failure> {

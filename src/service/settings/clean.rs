@@ -1,5 +1,5 @@
-//! Takes off what shells, editors and Compose files leave around a value: white space, line ends, byte-order marks and,
-//! in variables, quotes.
+//! Takes off what shells, editors and Compose files leave around the value of a variable: white space, line ends,
+//! byte-order marks and quotes.
 
 use std::ffi::{OsStr, OsString};
 
@@ -8,36 +8,11 @@ use clap::{Arg, Command};
 
 pub use crate::model::quotes::unquote;
 
-/// Arguments that must match a stored text exactly.
-const VERBATIM_ARGUMENTS: [&str; 4] = ["owner", "subject", "key", "after"];
-
 /// The value of a variable or of a line in the settings file, or `None` if it is empty and so counts as unset.
 pub fn clean_variable_value(argument: &Arg, raw: &OsStr) -> Option<OsString> {
     let Some(text) = raw.to_str() else { return Some(raw.to_owned()) };
     let text = trim_values(argument, unquote(trim_whitespace_and_bom(text)));
     (!text.is_empty()).then(|| text.into())
-}
-
-/// The words of a command line. Quotes stay, because the shell has taken off its own.
-pub fn clean_command_line(command: &Command, argv: Vec<OsString>) -> Vec<OsString> {
-    let mut expects = None;
-    let clean = |(index, word): (usize, OsString)| {
-        let Some(text) = word.to_str().filter(|_| index > 0) else { return word };
-        if let Some(argument) = expects.take() {
-            return trim_values(argument, text).into();
-        }
-        match text.split_once('=') {
-            Some((flag, value)) if flag.starts_with("--") => match find_flag(command, flag) {
-                Some(argument) => format!("{flag}={}", trim_values(argument, value)).into(),
-                None => word,
-            },
-            _ => {
-                expects = find_flag(command, text.trim()).filter(|argument| argument.get_action().takes_values());
-                text.trim_end_matches(['\r', '\n']).into()
-            }
-        }
-    };
-    argv.into_iter().enumerate().map(clean).collect()
 }
 
 /// The argument of a flag such as `--listen`, in the command or any of its subcommands.
@@ -53,9 +28,6 @@ pub fn find_flag<'a>(command: &'a Command, flag: &str) -> Option<&'a Arg> {
 
 /// Trims a value, or each value of a list, whose empty ones do not count.
 fn trim_values(argument: &Arg, text: &str) -> String {
-    if VERBATIM_ARGUMENTS.contains(&argument.get_id().as_str()) {
-        return text.to_owned();
-    }
     match argument.get_value_delimiter() {
         Some(delimiter) => {
             let values =
@@ -66,6 +38,7 @@ fn trim_values(argument: &Arg, text: &str) -> String {
     }
 }
 
+/// A value that was copied from a file can begin with a byte-order mark.
 pub fn trim_whitespace_and_bom(text: &str) -> &str {
     text.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}')
 }

@@ -11,7 +11,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::{PoisonError, RwLock};
 
-use crate::channels::mail::links::{LinkKey, LinkKeyError, LinkKeyProblem};
+use crate::keys::link_key::{LinkKey, LinkKeyError, LinkKeyProblem};
 use crate::keys::signing::{KeyFile, KeyProblem, SigningKey, SigningKeyError, SigningKeys};
 use crate::keys::text_file::{is_random_base64, shown};
 use crate::service::settings::redaction;

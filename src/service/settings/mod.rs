@@ -491,19 +491,19 @@ pub struct Settings {
     pub backoff_cap: Duration,
 
     /// Retention: how long to keep succeeded deliveries.
-    #[arg(long, env = "POSTRIDER_KEEP_SUCCEEDED", value_name = "TIME", default_value = "7d", value_parser = duration::parse_age)]
+    #[arg(long, env = "POSTRIDER_KEEP_SUCCEEDED", value_name = "TIME", default_value = "7d", value_parser = duration::parse)]
     #[arg(help_heading = TIMING_HEADING)]
     pub keep_succeeded: Duration,
 
     /// Retention: how long to keep failed deliveries (dead letters) and cancelled ones. A failed one blocks its
     /// ordering key for that long.
-    #[arg(long, env = "POSTRIDER_KEEP_FAILED", value_name = "TIME", default_value = "30d", value_parser = duration::parse_age)]
+    #[arg(long, env = "POSTRIDER_KEEP_FAILED", value_name = "TIME", default_value = "30d", value_parser = duration::parse)]
     #[arg(help_heading = TIMING_HEADING)]
     pub keep_failed: Duration,
 
     /// Retention: how long to keep the rows of postrider.events, which include the actions of operators. Default: for
     /// ever.
-    #[arg(long, env = "POSTRIDER_KEEP_EVENTS", value_name = "TIME", value_parser = duration::parse_age)]
+    #[arg(long, env = "POSTRIDER_KEEP_EVENTS", value_name = "TIME", value_parser = duration::parse)]
     #[arg(help_heading = TIMING_HEADING)]
     pub keep_events: Option<Duration>,
 

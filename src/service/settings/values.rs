@@ -88,6 +88,7 @@ fn parse_duration(text: &str) -> Result<Duration, String> {
     duration::parse(text).map_err(|error| error.to_string())
 }
 
+/// Parses a value such as `email=12h`.
 pub fn parse_max_age(text: &str) -> Result<(ChannelName, Duration), String> {
     parse_channel_value(text, "email=12h", parse_duration)
 }

@@ -9,6 +9,7 @@ use super::admin_accounts;
 use super::clean::{trim_whitespace_and_bom, unquote};
 use super::key_variables::INLINE_KEY_VARIABLES;
 
+/// The beginning of the names of Postrider's own variables.
 pub const VARIABLE_PREFIX: &str = "POSTRIDER_";
 /// The secrets of receivers have names of the operator's choice.
 pub const SECRET_VARIABLE_PREFIX: &str = "POSTRIDER_SECRET_";

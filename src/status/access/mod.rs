@@ -11,6 +11,7 @@ use uuid::Uuid;
 
 use self::names::Names;
 use crate::channels::receiver_names;
+use crate::channels::scim::assignment::{AssignmentProblem, find_problems};
 use crate::channels::scim::remaining_access::{AccessHolder, OverdueChange, find_access_holders};
 use crate::model::diagnosis::{AttemptError, DeliverySituation};
 use crate::model::error_kinds::{ACCESS_REMAINS, KindTrait, UNCONFIRMED_DELETION, UNPROVEN_LINK};
@@ -27,6 +28,7 @@ pub struct AccessReport {
     pub warnings: Vec<AccessWarning>,
     /// There may be more holders, even if there is no warning.
     pub is_truncated: bool,
+    assignments: Vec<AssignmentProblem>,
 }
 
 /// The access that may remain at one destination, and that needs the same step.
@@ -85,8 +87,9 @@ impl AccessReport {
     pub async fn read(connection: &mut PgConnection, owner: Option<&str>) -> Result<Self, sqlx::Error> {
         let found = find_access_holders(connection, owner).await?;
         let is_truncated = found.is_truncated;
+        let assignments = find_problems(connection, owner).await?;
         if found.holders.is_empty() {
-            return Ok(Self { warnings: Vec::new(), is_truncated });
+            return Ok(Self { warnings: Vec::new(), is_truncated, assignments });
         }
 
         let mut grouped: BTreeMap<_, Vec<_>> = BTreeMap::new();
@@ -111,7 +114,7 @@ impl AccessReport {
             let is_certain = !is_suspicion;
             warnings.push(AccessWarning { owner, destination, is_certain, next_step, holders, is_truncated });
         }
-        Ok(Self { warnings, is_truncated })
+        Ok(Self { warnings, is_truncated, assignments })
     }
 
     /// The holders of all warnings.
@@ -122,6 +125,7 @@ impl AccessReport {
     /// Whether the headline warns. A host's ordinary backlog is full of changes that only might take access away.
     pub fn needs_action(&self) -> bool {
         self.holders().any(|holder| holder.is_certain || holder.has_failed)
+            || self.assignments.iter().any(|destination| destination.has_overdue_review)
     }
 
     /// The sentence for a partial search that has found no holder. A warning says so itself.
@@ -129,6 +133,32 @@ impl AccessReport {
         let note = "Too many SCIM changes are overdue to check them all, so users may still have access without being \
                     named here.";
         (self.is_truncated && self.warnings.is_empty()).then_some(note)
+    }
+
+    /// Sentences about the destinations whose new groups are overdue, or that get nobody.
+    pub fn notes_on_groups(&self) -> Vec<String> {
+        let overdue = self.name_destinations(|destination| destination.has_overdue_review).map(|names| {
+            format!(
+                "New groups have not been applied yet at {names}, so people who are no longer assigned may still have \
+                 access there. If the delivery about “assignment” has failed, retry it."
+            )
+        });
+        let emptied = self.name_destinations(|destination| destination.has_no_groups).map(|names| {
+            format!("Nobody is sent to {names}, whose groups have all been removed. Assign other groups there.")
+        });
+        overdue.into_iter().chain(emptied).collect()
+    }
+
+    fn name_destinations(&self, has_problem: fn(&AssignmentProblem) -> bool) -> Option<String> {
+        let all = Vec::from_iter(self.assignments.iter().filter(|destination| has_problem(destination)));
+        let (listed, more) = all.split_at(all.len().min(MAX_LISTED));
+        let names = Vec::from_iter(listed.iter().map(|destination| format!("“{}”", destination.name))).join(", ");
+        match (listed.len(), more.len()) {
+            (0, _) => None,
+            (1, _) => Some(format!("the SCIM destination {names}")),
+            (_, 0) => Some(format!("the SCIM destinations {names}")),
+            (_, more) => Some(format!("the SCIM destinations {names} and {more} more")),
+        }
     }
 
     /// Gives each holder to the one of `problems` that best explains its delivery. Adds a problem without deliveries

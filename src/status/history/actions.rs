@@ -94,7 +94,8 @@ pub struct ActionFilter {
     pub topic: Option<ActionTopic>,
     /// A part of the author's name, in any case.
     pub author: Option<String>,
-    /// A part of anything that the action has recorded, in any case, or the name of its receiver.
+    /// A part of anything that the action has recorded, in any case, or the name of its receiver. An account's id
+    /// also finds where its access has ended.
     pub about: Option<String>,
     /// Only the actions of this time.
     pub period: Period,
@@ -107,7 +108,7 @@ pub struct ActionFilter {
 pub struct ActionCursor {
     /// The time of the last action that was read.
     pub at: DateTime<Utc>,
-    id: Uuid,
+    pub(super) id: Uuid,
 }
 
 impl fmt::Display for ActionCursor {
@@ -161,11 +162,7 @@ pub(super) async fn read_action_page(
     let is_of_sign_ins = filter.topic == Some(ActionTopic::SignIns);
     let index_condition = match is_of_sign_ins {
         true => format!("({IS_OPERATOR_ACTION_SQL})"),
-        // The condition of events_without_sign_ins.
-        false => format!(
-            "case when e.kind in ('token_added', 'token_revoked')
-                  then not pg_catalog.starts_with(e.payload ->> 'by', 'token ') and e.is_act else {IS_OPERATOR_ACTION_SQL} end"
-        ),
+        false => is_no_sign_in_sql(),
     };
 
     // An action may be logged in several batches. Only its first matching batch counts, so no other page repeats it.
@@ -222,4 +219,22 @@ pub(super) async fn read_action_page(
     merge_action_batches(connection, rows.iter_mut().map(|row| &mut row.action), filter.with_deliveries).await?;
     let actions = rows.into_iter().map(|row| (row.id, row.action)).collect();
     Ok(ActionPage { actions, next, is_truncated: !has_more && next.is_some() })
+}
+
+/// Whether the event `e` is an action, but no sign-in of a portal. This is the condition of `events_without_sign_ins`.
+fn is_no_sign_in_sql() -> String {
+    format!(
+        "case when e.kind in ('token_added', 'token_revoked')
+              then not pg_catalog.starts_with(e.payload ->> 'by', 'token ') and e.is_act else {IS_OPERATOR_ACTION_SQL} end"
+    )
+}
+
+/// A list that changes when an action commits. The latest id alone would miss an action that commits after a later one.
+#[cfg(feature = "http")]
+pub(crate) async fn latest_action_ids(connection: &mut PgConnection) -> Result<Vec<Uuid>, sqlx::Error> {
+    let statement = format!(
+        "select e.id from postrider.events e where {} order by e.recorded_at desc, e.id desc limit 100",
+        is_no_sign_in_sql()
+    );
+    sqlx::query_scalar(AssertSqlSafe(statement)).fetch_all(connection).await
 }

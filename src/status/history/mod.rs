@@ -12,9 +12,12 @@
 //! - `receiver_added`, `receiver_changed` and `receiver_removed` have each setting that differs, with its old and new
 //!   value.
 //!
+//! A search for an account's id also finds the entries `access_ended`, which the SCIM channel writes.
+//!
 //! Reading a secret, a SCIM sync without a takeover, and a test message from the command line leave no entry.
 
 mod actions;
+mod ended_access;
 
 use std::collections::HashMap;
 
@@ -24,11 +27,14 @@ use serde_json::{Value, json};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
+#[cfg(feature = "http")]
+pub(crate) use self::actions::latest_action_ids;
 use self::actions::read_action_page;
 pub use self::actions::{ActionCursor, ActionFilter, ActionPage, ActionTopic};
 use super::search::removed;
 use crate::channels::logout::Clients;
 use crate::channels::scim::Destinations;
+use crate::channels::scim::ended_access::ACCESS_ENDED;
 use crate::channels::ssf::{StreamStatus, Streams};
 use crate::channels::webhook::Endpoints;
 use crate::channels::{receiver_names, receivers_named};
@@ -76,8 +82,10 @@ pub fn read_page<'a>(
             named.extend(receivers_named(connection, None, name).await?.into_iter().map(|receiver| receiver.id));
             named.extend(removed::find_by_name(connection, name).await?.into_iter().map(|receiver| receiver.id));
         }
-        let ActionPage { actions, next, is_truncated } =
-            read_action_page(connection, filter, &named, after, limit).await?;
+        let mut page = read_action_page(connection, filter, &named, after, limit).await?;
+        ended_access::add_to_page(connection, &mut page, filter, after, limit).await?;
+
+        let ActionPage { actions, next, is_truncated } = page;
         let owners: Vec<_> =
             actions.iter().map(|(_, action)| (owner_channel(action), action.text_field("owner"))).collect();
         let names = receiver_names(connection, &owners).await;
@@ -103,7 +111,7 @@ fn build_entry(id: Uuid, action: &OperatorAct, names: &HashMap<(String, String),
         None => action.words(),
     };
     let announcement = action.payload()["announcement"].as_str().map(|id| format!("id: {id}"));
-    HistoryEntry {
+    let entry = HistoryEntry {
         id,
         recorded_at: action.recorded_at,
         by: action.by().to_owned(),
@@ -112,7 +120,12 @@ fn build_entry(id: Uuid, action: &OperatorAct, names: &HashMap<(String, String),
         changes: announcement.into_iter().chain(action.describe_changes()).collect(),
         payload: action.payload().clone(),
         receiver: name.is_some().then_some(receiver),
+    };
+    if action.kind != ACCESS_ENDED {
+        return entry;
     }
+    let changes = vec![ended_access::describe_evidence(action).to_owned()];
+    HistoryEntry { by: "Postrider".to_owned(), words: ended_access::describe(action), changes, ..entry }
 }
 
 /// Describes a cancel of all e-mails of an announcement.

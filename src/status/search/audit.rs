@@ -54,6 +54,7 @@ impl Criteria {
                     let to = input::extract_address(text);
                     redact_unless(is_plain_address(&to), &to)
                 }
+                Criterion::Account => REDACTED_PLACEHOLDER.to_owned(),
                 Criterion::Receiver => redact_receiver(text),
                 Criterion::Text | Criterion::Reference | Criterion::MessageId => redact_key(text),
                 _ => {
@@ -86,6 +87,7 @@ mod tests {
         for (channel, criterion, value, kept) in [
             ("email", Criterion::To, "Ada King <ada@rcpt.example>", "ada@rcpt.example"),
             ("email", Criterion::To, "ada", REDACTED_PLACEHOLDER),
+            ("email", Criterion::Account, "42", REDACTED_PLACEHOLDER),
             ("scim", Criterion::Text, "account-42", REDACTED_PLACEHOLDER),
             ("webhook", Criterion::Text, "invoice.paid", "invoice.paid"),
             ("webhook", Criterion::Text, "https://chat.example/in/k3y", REDACTED_PLACEHOLDER),

@@ -5,7 +5,8 @@ use sqlx::PgConnection;
 
 use super::input::{extract_message_id, normalize, spelling_variants, strip_url_query};
 use super::{
-    Criteria, Criterion, IS_MAIL_SQL, filter_by_id_name_or_url, find_registered_receivers, literal_owner_ids, removed,
+    Criteria, Criterion, HAS_ACCOUNT_AS_SUBJECT_SQL, IS_MAIL_SQL, account_term, filter_by_id_name_or_url,
+    find_registered_receivers, literal_owner_ids, removed,
 };
 use crate::channels::built_in;
 use crate::model::names::WEBHOOK;
@@ -104,8 +105,11 @@ async fn filters_for_spelling(
     }
 
     let mut found = receiver_filters(connection, names, text).await?;
+    // An account's search includes its mail.
+    let is_account = has_more_than_mail(connection, text).await?;
+    found.extend(is_account.then(|| (Criterion::Account, text.to_owned())));
     for (criterion, value) in [
-        (Criterion::To, Some(text)),
+        (Criterion::To, (!is_account).then_some(text)),
         (Criterion::MessageId, extract_message_id(text)),
         (Criterion::Reference, Some(text)),
         (Criterion::EventType, Some(text)),
@@ -132,8 +136,15 @@ async fn filters_for_spelling(
     Ok(found)
 }
 
-/// Whether a recent delivery that `found` leaves out has the text as its subject or key. An account's id, for example,
-/// is also the subject of its logouts.
+/// Whether `text` is the id of an account that has a delivery besides its mail.
+async fn has_more_than_mail(connection: &mut PgConnection, text: &str) -> Result<bool, sqlx::Error> {
+    // An address means its mail, even if a security event has it too.
+    let term = account_term(connection, text).await?;
+    let term = term.and_where(&format!("d.subject = any ($0) and not {IS_MAIL_SQL}"));
+    DeliverySearch::default().with_term(term).has_match_in_first_step(connection).await
+}
+
+/// Whether a recent delivery that `found` leaves out has the text as its subject or key.
 async fn is_key_of_other_delivery(
     connection: &mut PgConnection,
     text: &str,
@@ -145,6 +156,7 @@ async fn is_key_of_other_delivery(
     for (criterion, _) in found {
         term = match criterion {
             Criterion::To => term.and_where(&format!("not {IS_MAIL_SQL}")),
+            Criterion::Account => term.and_where(&format!("not ({IS_MAIL_SQL} or {HAS_ACCOUNT_AS_SUBJECT_SQL})")),
             Criterion::Customer => term.and_where("d.channel <> 'webhook'"),
             _ => term,
         };

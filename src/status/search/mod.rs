@@ -1,8 +1,9 @@
 //! Turns the filters of the admin page, the API and the command line into a search of the queue. [`Criterion`] says
 //! what each one matches.
 //!
-//! Event types, templates, domains, subjects and destinations have no index, because each index would slow down
-//! recording. A search for one of them scans the deliveries that match the other filters, and may stop early.
+//! Event types, templates, domains and destinations have no index, because each index would slow down recording. Nor do
+//! the subjects of webhooks, or the ordering keys of deliveries that have ended. A search for one of them scans the
+//! deliveries that match the other filters, and may stop early.
 //!
 //! Known limits:
 //!
@@ -39,7 +40,8 @@ pub use self::interpretation::{Interpretation, interpret};
 pub use self::selection::PlanRequest;
 use crate::channels::about::event_type_sql;
 use crate::channels::{logout, scim, ssf, webhook};
-use crate::identity::{RecipientIdentifiers, address_spellings};
+use crate::identity::{AccountIdentifiers, RecipientIdentifiers, address_spellings};
+use crate::model::names::WEBHOOK;
 pub use crate::queue::operate::retry_risk::RetryRisk;
 use crate::queue::{self, DeliverySearch, Filter, Period, SearchTerm};
 use crate::receivers::{self, Receiver};
@@ -71,6 +73,8 @@ pub enum Criterion {
     Announcement,
     /// The recipient of an e-mail: an address, `@domain`, or an account's handle or id.
     To,
+    /// The host's id of an account: its mail, logouts, security events, SCIM changes and simple messages.
+    Account,
     /// The `Message-ID` of an e-mail.
     MessageId,
     /// A delivery's whole id.
@@ -92,6 +96,7 @@ impl Criterion {
             Self::Reference => "reference",
             Self::Announcement => "announcement",
             Self::To => "to",
+            Self::Account => "account",
             Self::MessageId => "message_id",
             Self::Id => "id",
         }
@@ -163,6 +168,19 @@ impl Criteria {
         .await
     }
 
+    /// Like [`build_search`](Self::build_search), with any of `owners` in place of the filter's owner.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn build_search_of_owners(
+        &self,
+        connection: &mut PgConnection,
+        owners: Vec<String>,
+    ) -> Result<DeliverySearch, sqlx::Error> {
+        let without_owner = Self { filter: Filter { owner: None, ..self.filter.clone() }, ..self.clone() };
+        Ok(without_owner.build_search(connection).await?.with_term(SearchTerm::from_owners(owners)))
+    }
+
     /// Returns the search. `gone` lists the removed endpoints that may have been the customer's.
     pub(crate) async fn build_search_with_removed(
         &self,
@@ -177,6 +195,9 @@ impl Criteria {
             None => None,
         };
 
+        if let Some(subject) = &self.filter.subject {
+            search = search.with_term(subject_term(subject));
+        }
         for (criterion, value) in &self.texts {
             let values = vec![value.clone()];
             search = match criterion {
@@ -201,10 +222,11 @@ impl Criteria {
                     search.with_term(SearchTerm::without_index(MATCHES_ANNOUNCEMENT_SQL, values))
                 }
                 // The empty list of owners matches nothing, and reads no recipient's index.
-                Criterion::To | Criterion::MessageId if customer_endpoints.is_some() => {
+                Criterion::To | Criterion::Account | Criterion::MessageId if customer_endpoints.is_some() => {
                     search.with_term(SearchTerm::from_owners(Vec::new()))
                 }
                 Criterion::To => search.with_term(recipient_term(connection, value).await?),
+                Criterion::Account => search.with_term(account_term(connection, value).await?),
                 Criterion::MessageId => {
                     let bare = value.trim().trim_start_matches('<').trim_end_matches('>');
                     match delivery_in_message_id(connection, bare).await? {
@@ -230,6 +252,9 @@ const MATCHES_ANNOUNCEMENT_SQL: &str =
     "d.channel = 'announcement' and d.subject = pg_catalog.lower($0[1]) and d.payload ? 'announcement'";
 const MATCHES_CAUSE_SQL: &str = concat!("d.last_error is not null and ", queue::has_one_of_causes!("$0[1]"));
 const IS_MAIL_SQL: &str = "d.channel in ('email', 'announcement')";
+/// In a host's other channels, the same subject may be an order or an invoice.
+const HAS_ACCOUNT_AS_SUBJECT_SQL: &str = "case when d.channel in ('email', 'announcement', 'webhook') then false
+     else d.channel in ('backchannel_logout', 'scim', 'ssf_poll', 'ssf_push') or d.payload ? 'postrider_simple' end";
 const MATCHES_TEXT_SQL: &str = concat!(
     "pg_catalog.lower($0[1]) in (pg_catalog.lower(d.subject), pg_catalog.lower(d.ordering_key), pg_catalog.lower(d.dedup_key),
          pg_catalog.lower(d.owner), pg_catalog.lower(pg_catalog.split_part(d.destination, '?', 1)), pg_catalog.lower(",
@@ -253,6 +278,13 @@ const MATCHES_TEXT_PAIR_SQL: &str = concat!(
 );
 /// The name of a removed endpoint does not say where its customer's name ends. The subject of each delivery does.
 const REMOVED_ENDPOINT_CUSTOMER_SQL: &str = "d.owner <> all ($0[2:]) or d.subject = $0[1]";
+
+/// A webhook's subject is its customer at the time. The customer's endpoints cannot stand in for it, because a host may
+/// have deleted one in SQL or given it to another customer.
+fn subject_term(subject: &str) -> SearchTerm {
+    let keys = vec![subject.to_owned(), String::new()];
+    SearchTerm::locating_filter(&indexes::SUBJECT, keys, subject.to_owned(), WEBHOOK)
+}
 
 fn text_term(text: &str) -> SearchTerm {
     let condition: &str =
@@ -332,7 +364,7 @@ async fn recipient_term(connection: &mut PgConnection, to: &str) -> Result<Searc
             "{IS_MAIL_SQL} and pg_catalog.split_part({key}, '@', -1) = any (array(
                  select pg_catalog.unnest(postrider.lower_forms(words => k.key)) from pg_catalog.unnest($0) as k (key)))"
         );
-        let addresses = address_spellings(connection, &format!("a@{domain}")).await?;
+        let addresses = address_spellings(&format!("a@{domain}"));
         let domains = addresses.iter().filter_map(|address| address.strip_prefix("a@")).map(str::to_owned);
         return Ok(SearchTerm::without_index(&condition, domains.collect()));
     }
@@ -345,6 +377,15 @@ async fn recipient_term(connection: &mut PgConnection, to: &str) -> Result<Searc
     Ok(SearchTerm::from_index_keys(&indexes::ADDRESS, addresses)
         .and_where(IS_MAIL_SQL)
         .or_owners_where(accounts, of_account))
+}
+
+/// A logout or a security event has the host's id as its subject, and a SCIM change the UUID that is made of it. A mail
+/// has that UUID as its owner, or goes to one of the account's addresses.
+async fn account_term(connection: &mut PgConnection, id: &str) -> Result<SearchTerm, sqlx::Error> {
+    let AccountIdentifiers { account, names } = AccountIdentifiers::resolve(connection, id).await?;
+    Ok(SearchTerm::from_index_keys(&indexes::ADDRESS, names)
+        .or_in_index_where(&indexes::SUBJECT, &format!("d.subject = any ($0) and {HAS_ACCOUNT_AS_SUBJECT_SQL}"))
+        .or_owners_where(vec![account], IS_MAIL_SQL))
 }
 
 /// Postrider's own `Message-ID` begins with the id of its delivery. Other programs put a UUID there too.

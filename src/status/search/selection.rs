@@ -1,5 +1,5 @@
-//! Plans a bulk retry or cancel of the matches of a search. The rules here decide about the warnings of a cancel and
-//! the matches that it leaves out. [`RetryRisk`] has those of a retry.
+//! Plans a bulk retry or cancel of the matches of a search. The rules here decide about the warnings of a cancel.
+//! [`RetryRisk`] has those of a retry.
 
 use std::time::Duration;
 
@@ -7,7 +7,6 @@ use postrider_actors::{DeliveryId, Status};
 use sqlx::PgConnection;
 
 use super::Criteria;
-use crate::model::names;
 use crate::queue::operate::retry_risk::RetryRisk;
 use crate::queue::{BulkAction, BulkPlanner, Plan, Remark, Rule};
 
@@ -31,17 +30,6 @@ const ACCESS: Rule = Rule {
     title: "SCIM changes",
     why: "If one of them takes access away, that access stays, and the summary no longer names who has it.",
     condition: "d.channel = 'scim'",
-    check: None,
-};
-/// That release did not note whether the caller had marked such a mail as bulk.
-const LEGACY_LARGE_MAIL: Rule = Rule {
-    name: "large_mail",
-    title: "Large mails",
-    why: "Release 0.3.0 put all mail of over 1 MiB into this channel, so they may not be bulk mail. Cancel them by id, \
-          recipient or reference.",
-    condition:
-        "case when (select pg_catalog.octet_length(b.content) > 1048577 from postrider.bodies b where b.id = d.event_id)
-                then not d.payload -> 'message' ? 'bulk' else false end",
     check: None,
 };
 /// A search cannot find these, so they are counted afterwards.
@@ -89,13 +77,8 @@ impl PlanRequest<'_> {
     /// # Errors
     /// The database failed.
     pub async fn plan_matches(&self, connection: &mut PgConnection, criteria: &Criteria) -> Result<Plan, sqlx::Error> {
-        let Criteria { filter, texts, .. } = criteria;
-        let mut planner = self.planner(filter.status.as_ref().map_or(self.action.statuses(), std::slice::from_ref));
-        let is_of_announcements = filter.channel.as_ref().is_some_and(|name| name.as_str() == names::ANNOUNCEMENT);
-        let names_mail = !texts.is_empty() || filter.owner.is_some() || filter.subject.is_some();
-        if self.action == BulkAction::Cancel && is_of_announcements && !names_mail {
-            planner.exclusion_rules.push(LEGACY_LARGE_MAIL);
-        }
+        let planner =
+            self.planner(criteria.filter.status.as_ref().map_or(self.action.statuses(), std::slice::from_ref));
         let search = criteria.build_search(connection).await?;
         Ok(planner.plan(connection, &search).await?.with_log_fields(criteria.to_audit_fields(connection).await?))
     }

@@ -1,5 +1,7 @@
 //! Observers: the host's code that is called with the outcome of each attempt, after the outcome is committed.
 //!
+//! A host needs this module only to hear of outcomes in its own code, for example to count bounces.
+//!
 //! Observers run apart from delivery. Each one has its own queue and task, so an observer that is slow, hangs, fails or
 //! panics delays no delivery and undoes nothing. It misses outcomes while its queue is full.
 

@@ -47,14 +47,8 @@ impl ObserverQueues {
         (Self { queues: queues.into(), failures: Arc::default() }, tasks)
     }
 
-    /// Notifies the observers of each outcome that was stored. `why_not_sent` reads the effect of a success.
-    pub(crate) fn notify_outcomes<E>(
-        &self,
-        channel: &ChannelName,
-        ended: &[Ended<E>],
-        settled: &[Settled],
-        why_not_sent: fn(&E) -> Option<Reason>,
-    ) {
+    /// Notifies the observers of each outcome that was stored.
+    pub(crate) fn notify_outcomes<E>(&self, channel: &ChannelName, ended: &[Ended<E>], settled: &[Settled]) {
         self.failures.count_outcomes(channel, ended, settled);
         if self.queues.is_empty() {
             return;
@@ -62,7 +56,7 @@ impl ObserverQueues {
         for (finished, settled) in ended.iter().zip(settled) {
             let Settled::Recorded(status) = *settled else { continue };
             let reason = match finished.verdict {
-                Verdict::Succeeded => finished.effect.as_ref().and_then(why_not_sent),
+                Verdict::Succeeded => finished.report.not_sent.map(Reason::declared),
                 Verdict::Retry { reason, .. }
                 | Verdict::Defer { reason, .. }
                 | Verdict::Failed { reason }

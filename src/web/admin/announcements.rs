@@ -26,20 +26,29 @@ async fn build_page(context: &RequestContext, id: &str) -> Result<Value, PageErr
     let now = queue::database_now(&mut connection).await?;
     // A host with tables of its own has only the deliveries here.
     let sent = sent_announcements::find(&mut connection, id).await?;
-    build_card(context, &mut connection, (id, sent.as_ref()), now).await
+    let progress =
+        sent_announcements::read_progress(&mut connection, id, sent.as_ref().map(|sent| sent.sent_at)).await?;
+    Ok(card_view(context, (id, sent.as_ref()), &progress, now))
 }
 
-/// The cards of the template `announcements`.
-pub(super) async fn in_progress_cards(
-    context: &RequestContext,
-    connection: &mut PgConnection,
-    now: DateTime<Utc>,
-) -> Result<Value, PageError> {
-    let mut cards = Vec::new();
-    for sent in sent_announcements::announcements_in_progress(connection).await? {
-        cards.push(build_card(context, connection, (sent.id, Some(&sent)), now).await?);
+/// The announcements that are going out.
+#[derive(Default)]
+pub(super) struct InProgress(Vec<(SentAnnouncement, AnnouncementProgress)>);
+
+impl InProgress {
+    pub(super) async fn read(connection: &mut PgConnection) -> Result<Self, sqlx::Error> {
+        let mut all = Vec::new();
+        for sent in sent_announcements::announcements_in_progress(connection).await? {
+            let progress = sent_announcements::read_progress(connection, sent.id, Some(sent.sent_at)).await?;
+            all.push((sent, progress));
+        }
+        Ok(Self(all))
     }
-    Ok(cards.into())
+
+    /// The cards of the template `announcements`.
+    pub(super) fn cards(&self, context: &RequestContext, now: DateTime<Utc>) -> Value {
+        self.0.iter().map(|(sent, progress)| card_view(context, (sent.id, Some(sent)), progress, now)).collect()
+    }
 }
 
 /// The subject of the announcement that the query's filter names.
@@ -51,31 +60,30 @@ pub(super) async fn subject_for_filter(
     Ok(sent_announcements::find(connection, id).await?.map(|sent| context.mask(&sent.subject)))
 }
 
-async fn build_card(
+fn card_view(
     context: &RequestContext,
-    connection: &mut PgConnection,
     (id, sent): (Uuid, Option<&SentAnnouncement>),
+    progress: &AnnouncementProgress,
     now: DateTime<Utc>,
-) -> Result<Value, PageError> {
-    let progress = sent_announcements::read_progress(connection, id, sent.map(|sent| sent.sent_at)).await?;
+) -> Value {
     let is_held = context.held_channels.get().into_iter().flatten().any(|held| held.channel == ANNOUNCEMENT);
     let waiting = progress.waiting.least;
     let bar =
         progress.stored_count().filter(|_| waiting > 0).map(|stored| progress.total.unwrap_or_default().max(stored));
     let id = id.to_string();
     let list = build_query(&[], &[("announcement", &id)]);
-    Ok(json!({
+    json!({
         "id": id,
         "subject": sent.map_or_else(|| "Announcement".to_owned(), |sent| context.mask(&sent.subject)),
         "text": sent.map(|sent| context.mask(&sent.text)),
         "by": sent.map(|sent| context.mask(&sent.created_by)),
         "sent": sent.map(|sent| time_view(sent.sent_at, now)),
-        "state": describe_progress(&progress, is_held),
-        "counts": counts_view(&progress),
+        "state": describe_progress(progress, is_held),
+        "counts": counts_view(progress),
         "bar": bar.map(|all| json!({ "all": all, "ended": all - waiting })),
         "withdraw": format!("{list}&act=cancel-all"),
         "list": list,
-    }))
+    })
 }
 
 fn describe_progress(progress: &AnnouncementProgress, is_held: bool) -> &'static str {

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use axum::extract::Path;
 use axum::response::{IntoResponse, Response};
-use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
@@ -107,42 +106,6 @@ async fn build_plan(context: &RequestContext, action: BulkAction, scope: Selecti
     Ok(plan_request.plan_matches(&mut connection, &criteria).await?)
 }
 
-/// Stores a plan for the form of an earlier release, which has only the filters, their time and the confirmed number. A
-/// script may send it, and so does a browser during an upgrade.
-async fn store_plan_from_legacy_form(ActionRequest { context, form, .. }: &ActionRequest) -> Result<Uuid, PageError> {
-    let (action, scope) = parse_action(form)?;
-    let at: DateTime<Utc> = form.parse_value("at")?.ok_or(PageError::MalformedField("at"))?;
-    let count: usize = form.parse_value("count")?.ok_or(PageError::MalformedField("count"))?;
-    if count >= TYPED_CONFIRMATION_THRESHOLD && form.parse_value("typed")? != Some(count) {
-        return Err(PageError::NotConfirmed);
-    }
-
-    let plan_request = PlanRequest { action, include: &[], time_budget: PLANNING_TIME_BUDGET };
-    let mut connection = context.connection().await?;
-    let elapsed =
-        (queue::database_now(&mut connection).await? - at).to_std().map_err(|_| PageError::MalformedField("at"))?;
-
-    let mut plan = if scope == SelectionScope::Selected {
-        plan_request.plan_ids(&mut connection, &form.parse_delivery_ids()?).await?
-    } else {
-        let mut criteria = form.parse_criteria()?;
-        action.check(criteria.filter.status).map_err(PageError::NotAllowed)?;
-        // Select as of `at`, so that deliveries which are new or have aged since then stay out.
-        criteria.filter.older_than = criteria.filter.older_than.map(|age| age.saturating_add(elapsed));
-        criteria.period.until = Some(criteria.period.until.map_or(at, |until| until.min(at)));
-        plan_request.plan_matches(&mut connection, &criteria).await?
-    };
-
-    if plan.ids.len() > count {
-        return Err(PageError::NotAllowed(format!(
-            "{} deliveries match now, and you confirmed {count}",
-            plan.ids.len()
-        )));
-    }
-    plan.at = at;
-    Ok(plan.store(&mut connection).await?)
-}
-
 pub(super) async fn handle_start(request: ActionRequest) -> Response {
     start_operation(&request).await.unwrap_or_else(|error| request.context.error_page(&error))
 }
@@ -151,19 +114,15 @@ async fn start_operation(request: &ActionRequest) -> Result<Response, PageError>
     let context = &request.context;
     let admin = &request.context.admin.0;
     let by = request.operator();
-    let id = match request.form.get("plan") {
-        Some(id) => {
-            let StoredPlan { id, planned, state, .. } = find_plan(context, id).await?;
-            if state == PlanState::Planned
-                && planned >= TYPED_CONFIRMATION_THRESHOLD
-                && request.form.parse_value("typed")? != Some(planned)
-            {
-                return Err(PageError::NotConfirmed);
-            }
-            id
-        }
-        None => store_plan_from_legacy_form(request).await?,
-    };
+    let id = request.form.get("plan").ok_or(PageError::MalformedField("plan"))?;
+    let StoredPlan { id, planned, state, .. } = find_plan(context, id).await?;
+    if state == PlanState::Planned
+        && planned >= TYPED_CONFIRMATION_THRESHOLD
+        && request.form.parse_value("typed")? != Some(planned)
+    {
+        return Err(PageError::NotConfirmed);
+    }
+
     let permit = admin.operations.try_acquire()?;
     retry_on_lock_timeout(|| async { Ok(StoredPlan::confirm(&mut *context.connection().await?, id, by).await?) })
         .await?;

@@ -1,11 +1,14 @@
 //! The page of one channel or receiver. It shows problems and the latest activity, and acts on all deliveries at once.
 
+use std::sync::Arc;
+
 use axum::extract::Path;
 use axum::response::Response;
 use postrider_actors::ChannelName;
 use serde_json::{Value, json};
 use sqlx::PgConnection;
 
+use super::announcements::InProgress;
 use super::chart::{TimeRange, build_chart_with_latency};
 use super::context::{ActionRequest, RequestContext};
 use super::fields::build_query;
@@ -13,14 +16,14 @@ use super::incidents::incidents_view;
 use super::problem::{PageError, retry_on_lock_timeout};
 use super::rows::{DiagnosedDelivery, build_delivery_rows};
 use super::view::stat_tile;
-use super::{announcements, holds, receiver, test_message};
+use super::{holds, receiver, test_message};
 use crate::channels::receivers_of;
 use crate::model::names;
 use crate::queue::inspect::snapshot::begin_snapshot;
 use crate::queue::operate::make_due::make_due_by_cause;
-use crate::queue::{self, ChannelOverview, Filter, Waiting};
+use crate::queue::{self, Activity, ChannelOverview, Filter, Waiting};
 use crate::receivers::{self, Receivers};
-use crate::status::read_status;
+use crate::status::{StatusReport, read_status};
 
 const MAX_LATEST_DELIVERIES: u32 = 20;
 
@@ -30,41 +33,78 @@ pub(super) async fn show(context: RequestContext, Path(name): Path<String>) -> R
     context.respond("channel", &title, page)
 }
 
+/// The costly reads of the page. All visitors share those of a whole channel.
+pub(super) struct ChannelReport {
+    status: StatusReport,
+    latest: Vec<DiagnosedDelivery>,
+    is_held: bool,
+    /// This field and those below are empty for a receiver.
+    counts: Option<ChannelOverview>,
+    activity: Vec<Activity>,
+    announcements: InProgress,
+}
+
+impl ChannelReport {
+    async fn read(
+        connection: &mut PgConnection,
+        channel: ChannelName,
+        owner: Option<&str>,
+        range: TimeRange,
+    ) -> Result<Self, sqlx::Error> {
+        let name = channel.as_str();
+        let filter = Filter { channel: Some(channel.clone()), owner: owner.map(str::to_owned), ..Filter::default() };
+        let mut report = Self {
+            status: read_status(connection, Some(name), owner).await?,
+            latest: read_latest(connection, &filter).await?,
+            is_held: queue::is_held(connection, &channel, owner).await?,
+            counts: None,
+            activity: Vec::new(),
+            announcements: InProgress::default(),
+        };
+        if owner.is_some() {
+            return Ok(report);
+        }
+
+        report.counts = queue::overview(connection, &[name.to_owned()]).await?.pop();
+        report.activity = queue::activity(connection, range.length(), range.step()).await?;
+        report.activity.retain(|bucket| bucket.channel == name);
+        if name == names::ANNOUNCEMENT {
+            report.announcements = InProgress::read(connection).await?;
+        }
+        Ok(report)
+    }
+}
+
 async fn build_page(context: &RequestContext, name: &str) -> Result<Value, PageError> {
     let mut connection = context.connection().await?;
     let channel = context.require_channel(&mut connection, name.parse().ok()).await?;
     let owner = context.query.get("owner");
+    let range = TimeRange::from_name(context.query.get("range"));
 
-    let status = read_status(&mut connection, Some(name), owner).await?;
-    let now = status.now;
-    let has_replicas = false;
-    let incidents = incidents_view(context, &status, has_replicas);
-
-    let filter = Filter { channel: Some(channel.clone()), owner: owner.map(str::to_owned), ..Filter::default() };
-    let latest = read_latest(&mut connection, &filter).await?;
-    let latest = build_delivery_rows(context, &mut connection, &latest, now).await;
-
-    let held = queue::is_held(&mut connection, &channel, owner).await?;
-    let sections = match owner {
-        Some(owner) => receiver::build_page_sections(context, &mut connection, (name, owner), now).await?,
-        None => {
-            let range = TimeRange::from_name(context.query.get("range"));
-            let mut activity = queue::activity(&mut connection, range.length(), range.step()).await?;
-            activity.retain(|bucket| bucket.channel == name);
-            json!({
-                "name": name,
-                "state": held.then(|| json!({ "word": "held", "mark": "held" })),
-                "tiles": queue::overview(&mut connection, &[name.to_owned()]).await?.first().map(count_tiles),
-                "chart": build_chart_with_latency(&activity, range, now),
+    let report = if owner.is_some() {
+        Arc::new(ChannelReport::read(&mut connection, channel, owner, range).await?)
+    } else {
+        let key = (channel.to_string(), range.name());
+        let shared = &context.admin.0.channel_reports;
+        shared
+            .get(&mut connection, key, move |connection| {
+                Box::pin(ChannelReport::read(connection, channel, None, range))
             })
-        }
+            .await?
     };
 
-    let is_of_announcements = name == names::ANNOUNCEMENT && owner.is_none();
-    let in_progress = if is_of_announcements {
-        announcements::in_progress_cards(context, &mut connection, now).await?
-    } else {
-        json!([])
+    let now = report.status.now;
+    let has_replicas = false;
+    let incidents = incidents_view(context, &report.status, has_replicas);
+    let latest = build_delivery_rows(context, &mut connection, &report.latest, now).await;
+    let sections = match owner {
+        Some(owner) => receiver::build_page_sections(context, &mut connection, (name, owner), now).await?,
+        None => json!({
+            "name": name,
+            "state": report.is_held.then(|| json!({ "word": "held", "mark": "held" })),
+            "tiles": report.counts.as_ref().map(count_tiles),
+            "chart": build_chart_with_latency(&report.activity, range, now),
+        }),
     };
 
     // The recipient of a mail may be known only from its deliveries.
@@ -77,7 +117,7 @@ async fn build_page(context: &RequestContext, name: &str) -> Result<Value, PageE
     let test_target = testable_receivers(name, owner).map(|_| if owner.is_some() { "receiver" } else { "address" });
     let toggle_masking_query = build_query(&context.query.only(&["owner", "range"]), context.toggled_masking_params());
     Ok(json!({
-        "announcements": in_progress,
+        "announcements": report.announcements.cards(context, now),
         "channel": name,
         "owner": owner,
         "name": display_name,
@@ -88,7 +128,7 @@ async fn build_page(context: &RequestContext, name: &str) -> Result<Value, PageE
         "repair": sections["repair"],
         "tested": sections["tested"],
         "wrong": incidents,
-        "held": held,
+        "held": report.is_held,
         "rows": latest,
         "all": all_deliveries_query,
         "tests": test_target,

@@ -13,8 +13,9 @@ use crate::queue::Period;
 use crate::status::search::{Criteria, Criterion};
 
 /// The filters that take any text.
-const TEXT_CRITERIA: [Criterion; 8] = [
+const TEXT_CRITERIA: [Criterion; 9] = [
     Criterion::To,
+    Criterion::Account,
     Criterion::Customer,
     Criterion::Receiver,
     Criterion::EventType,

@@ -185,6 +185,7 @@ fn detail_rows(context: &RequestContext, details: &DeliveryDetails, payload: &Va
         Some(linked_row("Channel", "channel", &row.channel)),
         is_bulk.then(|| text_row("Priority", "bulk or large mail, which never delays other mail")),
         destination,
+        details.done_in_words().map(|done| text_row("Done there", &done)),
         receipt.relay.as_deref().map(|relay| text_row("Relay", relay)),
         receipt.provider_message_id.as_deref().map(|id| text_row("Provider id", id)),
         (is_mail && message["body"].is_string())

@@ -1,17 +1,15 @@
 //! Reads the fields of a query or a form.
 
-use std::time::Duration;
-
 use postrider_actors::{DeliveryId, Reason};
 use serde::Serialize;
 use url::form_urlencoded::{Serializer, parse};
 
 use super::problem::PageError;
-use crate::model::time::duration::parse_age;
+use crate::model::time::duration;
 use crate::queue::Filter;
 
 /// The fields that filter deliveries.
-pub(super) const FILTER_NAMES: [&str; 18] = [
+pub(super) const FILTER_NAMES: [&str; 19] = [
     "status",
     "channel",
     "owner",
@@ -23,6 +21,7 @@ pub(super) const FILTER_NAMES: [&str; 18] = [
     "since",
     "until",
     "to",
+    "account",
     "customer",
     "receiver",
     "event_type",
@@ -90,8 +89,7 @@ impl FormFields {
 
     pub(super) fn parse_filter(&self) -> Result<Filter, PageError> {
         let text = |name| self.get(name).map(str::to_owned);
-        // The links of earlier releases have a number of seconds.
-        let age = self.get("age").map(|age| age.parse().map(Duration::from_secs).or_else(|_| parse_age(age)));
+        let age = self.get("age").map(duration::parse);
         Ok(Filter {
             channel: self.parse_value("channel")?,
             status: self.parse_value("status")?,

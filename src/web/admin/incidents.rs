@@ -9,7 +9,7 @@ use super::receiver::edit_path;
 use super::view::{due_time_view, time_view};
 use crate::model::diagnosis::{Remedy, Severity, to_sentence};
 use crate::queue::ProblemState;
-use crate::queue::messages::format_timestamp;
+use crate::queue::inspect::messages::format_timestamp;
 use crate::status::{AccessWarning, Incident, IncidentReason, RemainingAccess, StatusReport, total_deliveries};
 
 /// The incidents that fit a screen of 1,280 by 800 pixels. Further ones are folded.
@@ -56,6 +56,7 @@ pub(super) fn incidents_view(context: &RequestContext, status: &StatusReport, ha
         "critical": to_view(critical),
         "access": access.iter().map(|warning| access_view(context, warning)).collect::<Value>(),
         "partial_access": status.access.partial_note(),
+        "notes_on_groups": status.access.notes_on_groups(),
         "replicas": ailing,
         "recovered_replicas": recovered,
         "further_replicas": replicas.len().saturating_sub(MAX_LISTED_REPLICAS),
@@ -95,6 +96,7 @@ fn incident_view(context: &RequestContext, status: &StatusReport, incident: &Inc
     // A link contains the text itself, so a masked owner gets none.
     let linked = owner.filter(|owner| context.mask(owner) == *owner);
     let is_registered = incident.reasons.iter().any(|reason| reason.problem.receiver.is_some());
+    let has_page = incident.reasons.iter().all(|reason| !reason.problem.is_of_whole_customer());
     let is_own_page = context.query.get("owner").is_some();
     // Without its owner, a button would act on the whole channel.
     let reasons = incident.reasons.iter().map(|entry| reason_view(context, status, entry, linked, linked == owner));
@@ -103,7 +105,7 @@ fn incident_view(context: &RequestContext, status: &StatusReport, incident: &Inc
         "whom": context.mask(&incident.affected),
         "role": incident.role,
         "owner": linked,
-        "of_receiver": owner.and_then(|owner| context.receiver_query(owner)),
+        "of_receiver": owner.filter(|_| has_page).and_then(|owner| context.receiver_query(owner)),
         "edit": linked.filter(|_| is_registered && !is_own_page).and_then(|owner| edit_path(channel, owner)),
         "rows": incident.reasons.len(),
         "reasons": reasons.collect::<Value>(),
@@ -122,7 +124,8 @@ fn reason_view(
 
     let field = |name: &str, value: &str| FormField { name: name.to_owned(), value: value.to_owned() };
     let mut fields = vec![field("channel", &problem.channel)];
-    fields.extend(owner.map(|owner| field("owner", owner)));
+    let owner_filter = if problem.is_of_whole_customer() { "customer" } else { "owner" };
+    fields.extend(owner.map(|owner| field(owner_filter, owner)));
     if let Some(error) = &problem.error {
         fields.push(field("error", error));
         fields.extend(cause_filter.as_deref().map(|causes| field("cause", causes)));

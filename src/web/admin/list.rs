@@ -19,8 +19,8 @@ use super::view::time_view;
 use crate::channels::receivers_named;
 use crate::model::diagnosis::to_sentence;
 use crate::model::time::EmptyRangeError;
+use crate::queue::inspect::messages::format_timestamp;
 use crate::queue::inspect::snapshot::begin_snapshot;
-use crate::queue::messages::format_timestamp;
 use crate::queue::{self, Counted, DeliverySearch, SearchPage};
 use crate::status::search::{Criterion, Interpretation, interpret, is_stored_value};
 
@@ -29,8 +29,8 @@ const PAGE_SIZE: u32 = 50;
 const MAX_COUNT_PER_STATUS: u32 = 1_000;
 /// How long "Search further back" goes on.
 const EXTENDED_SEARCH_TIMEOUT: Duration = Duration::from_secs(2);
-/// The parameters besides the filters. `id` and `before` are in links of earlier releases. The script sends `shown`.
-const NON_FILTER_PARAMETERS: [&str; 7] = ["q", "after", "further", "addresses", "id", "before", "shown"];
+/// The parameters besides the filters. The script sends `shown`.
+const NON_FILTER_PARAMETERS: [&str; 5] = ["q", "after", "further", "addresses", "shown"];
 /// The time ranges that take one click, in hours.
 const TIME_RANGE_PRESETS: [(i64, &str); 4] =
     [(1, "Last hour"), (12, "Last 12 hours"), (24, "Last 24 hours"), (168, "Last 7 days")];
@@ -57,10 +57,6 @@ pub(super) async fn show(mut context: RequestContext) -> Response {
 
 async fn build_response(context: &mut RequestContext) -> Result<ListResponse, PageError> {
     context.query.refuse_unknown(&FILTER_NAMES, &NON_FILTER_PARAMETERS)?;
-    // In the links of earlier releases, `since` was a part of the cursor.
-    if context.query.get("before").is_some() {
-        context.query = context.query.without(&["since"]);
-    }
 
     let connection = &mut *context.connection().await?;
     let alternative = take_named_filters(context, connection).await?;
@@ -91,7 +87,7 @@ async fn build_page(
 
     // An interpretation that names one delivery is not applied as a filter: several ids may share the typed ending.
     let chosen = interpretations.first().filter(|interpretation| delivery_path(interpretation).is_none());
-    let given_fields = context.query.without(&["q", "id"]).with_absolute_times(now);
+    let given_fields = context.query.without(&["q"]).with_absolute_times(now);
     let mut fields = match (chosen, search_text(context)) {
         (Some(interpretation), _) => apply_interpretation(&given_fields, interpretation),
         (None, Some(text)) => given_fields.with("text", text),
@@ -99,21 +95,26 @@ async fn build_page(
     };
 
     let mut search_box_text = search_text(context).unwrap_or_default().to_owned();
-    let ((rows, results), filter_advice) = match load_results(context, connection, &fields, &channels, now).await {
-        Ok(results) => (results, None),
+    let (results, filter_advice) = match SearchResults::load(connection, &fields, &channels, now).await {
+        Ok(results) => (Some(results), None),
         Err(error) => {
             // The filter goes back into the search box, where the operator can correct it.
             let (name, advice) = invalid_filter_advice(&error).ok_or(error)?;
             search_box_text =
                 format!("{search_box_text} {}", format_named_filter(name, context.query.get(name).unwrap_or_default()));
             fields = fields.without(&[name]);
-            ((Value::Null, Value::Null), Some(advice))
+            (None, Some(advice))
         }
+    };
+    let has_matches = results.as_ref().is_some_and(|results| !results.listed.is_empty());
+    let rows = match &results {
+        Some(results) => build_delivery_rows(context, connection, &results.listed, now).await,
+        None => Value::Null,
     };
 
     // A text such as `customer:42` can be a filter or a stored value. If it was taken as a filter, the other meaning is
     // offered only if nothing was found.
-    let alternative = alternative.filter(|alternative| alternative.is_stored || results["any"] != true);
+    let alternative = alternative.filter(|alternative| alternative.is_stored || !has_matches);
     let others = interpretations.iter().skip(usize::from(chosen.is_some()));
     let others = others.map(|interpretation| interpretation_link(context, &given_fields, interpretation));
     let others = others.chain(alternative.map(|alternative| alternative.link));
@@ -141,7 +142,7 @@ async fn build_page(
         "receiver": receiver,
         "narrow": !fields.filter_fields().is_empty(),
         "rows": rows,
-        "results": results,
+        "results": results.map(|results| results.to_view(context, &fields, now)),
         "toggled": build_query(&fields.filter_fields(), context.toggled_masking_params()),
     }))
 }
@@ -163,7 +164,7 @@ fn time_range_links(context: &RequestContext, fields: &FormFields, now: DateTime
 
 /// The text in the box.
 fn search_text(context: &RequestContext) -> Option<&str> {
-    context.query.get("q").or(context.query.get("id"))
+    context.query.get("q")
 }
 
 /// The path of the list with the filters of `fields`.
@@ -203,7 +204,7 @@ async fn take_named_filters(
     if named.is_empty() {
         return Ok(None);
     }
-    let given = context.query.without(&["q", "id"]);
+    let given = context.query.without(&["q"]);
     let filtered = named.iter().fold(given.with("q", &rest), |fields, (name, value)| fields.with(name, value));
 
     if is_stored_value(connection, &text).await? {
@@ -260,7 +261,6 @@ fn filter_labels(
         let value = fields.get(name)?;
         let shown = match name {
             "since" | "until" => fields.parse_time(name).ok().flatten().map(format_timestamp),
-            "age" => value.parse::<u64>().ok().map(|seconds| format!("{seconds}s")),
             "owner" => receiver.map(str::to_owned),
             "announcement" => announcement.map(str::to_owned),
             _ => None,
@@ -271,71 +271,94 @@ fn filter_labels(
     FILTER_NAMES.into_iter().filter(|name| *name != "status").filter_map(label).collect()
 }
 
-/// Returns the rows, and their counts and links. In `fields`, filters have replaced the text of the search box, so
-/// that later pages, updates and actions mean the same deliveries.
-async fn load_results(
-    context: &RequestContext,
-    connection: &mut PgConnection,
-    fields: &FormFields,
-    channels: &[String],
-    now: DateTime<Utc>,
-) -> Result<(Value, Value), PageError> {
-    let criteria = fields.parse_criteria()?;
-    EmptyRangeError::check_start(criteria.period.since, criteria.filter.older_than, now)?;
-    if criteria.filter.channel.as_ref().is_some_and(|channel| channels.iter().all(|name| name != channel.as_str())) {
-        return Err(PageError::MalformedField("channel"));
+/// One page of the list, with the counts of its tabs.
+struct SearchResults {
+    /// The chosen tab.
+    status: Option<Status>,
+    is_first_page: bool,
+    page: SearchPage,
+    listed: Vec<DiagnosedDelivery>,
+    counts: Vec<(Option<Status>, Counted)>,
+    /// Why the search may have missed deliveries.
+    warning: Option<String>,
+}
+
+impl SearchResults {
+    /// In `fields`, filters have replaced the text of the search box, so that later pages, updates and actions mean the
+    /// same deliveries.
+    async fn load(
+        connection: &mut PgConnection,
+        fields: &FormFields,
+        channels: &[String],
+        now: DateTime<Utc>,
+    ) -> Result<Self, PageError> {
+        let criteria = fields.parse_criteria()?;
+        EmptyRangeError::check_start(criteria.period.since, criteria.filter.older_than, now)?;
+        if criteria.filter.channel.as_ref().is_some_and(|channel| channels.iter().all(|name| name != channel.as_str()))
+        {
+            return Err(PageError::MalformedField("channel"));
+        }
+
+        let after = fields.parse_value::<Uuid>("after")?;
+        let is_first_page = after.is_none();
+        let status = criteria.filter.status;
+        let search = criteria.build_search(connection).await?;
+        let extra_search_time = if fields.get("further").is_some() { EXTENDED_SEARCH_TIMEOUT } else { Duration::ZERO };
+
+        let mut snapshot = begin_snapshot(connection).await?;
+        let mut page = search.clone().for_up_to(extra_search_time).page(&mut snapshot, after, PAGE_SIZE).await?;
+        if is_first_page {
+            search.add_indexed_matches(&mut snapshot, &mut page, PAGE_SIZE).await?;
+        }
+        let counts = count_by_status(&mut snapshot, &search, status, &page, is_first_page).await?;
+        let listed = DiagnosedDelivery::read_all(&mut snapshot, &ids_to_list(fields, &page)?).await?;
+        snapshot.commit().await?;
+
+        let warning = criteria.partial_search_warning(connection).await?.map(to_sentence);
+        Ok(Self { status, is_first_page, page, listed, counts, warning })
     }
 
-    // Links of earlier releases call the cursor `before`.
-    let after = fields.parse_value::<Uuid>("after")?.or(fields.parse_value("before")?);
-    let status = criteria.filter.status;
-    let search = criteria.build_search(connection).await?;
-    let extra_search_time = if fields.get("further").is_some() { EXTENDED_SEARCH_TIMEOUT } else { Duration::ZERO };
+    /// The counts and links around the rows.
+    fn to_view(&self, context: &RequestContext, fields: &FormFields, now: DateTime<Utc>) -> Value {
+        let Self { status, is_first_page, page, listed, counts, warning } = self;
+        let chosen_tab = counts.iter().find(|(tab_status, _)| tab_status == status);
+        let count = chosen_tab.map(|(_, count)| *count).unwrap_or_default();
+        let tab = |(tab_status, count): &(Option<Status>, Counted)| {
+            let path = list_path(context, &fields.with("status", tab_status.map_or("", Status::as_str)));
+            let name = tab_status.map_or("all", Status::as_str);
+            json!({ "name": name, "count": count.to_string(), "chosen": tab_status == status, "path": path })
+        };
 
-    let mut snapshot = begin_snapshot(connection).await?;
-    let page = search.clone().for_up_to(extra_search_time).page(&mut snapshot, after, PAGE_SIZE).await?;
-    let counts = count_by_status(&mut snapshot, &search, status, &page, after.is_none()).await?;
-    let listed = DiagnosedDelivery::read_all(&mut snapshot, &ids_to_list(fields, &page)?).await?;
-    snapshot.commit().await?;
+        let filters = fields.filter_fields();
+        let masking_params = context.masking_params();
+        let source_query = build_query(&[filters.clone(), fields.only(&["after", "further"])].concat(), masking_params);
+        let older = page.next.map(|next| {
+            let further = page.back_to.map(|_| ("further", "yes"));
+            build_query(
+                &filters,
+                &[&[("after", next.to_string().as_str())], further.as_slice(), masking_params].concat(),
+            )
+        });
 
-    let count =
-        counts.iter().find(|(tab_status, _)| *tab_status == status).map(|(_, count)| *count).unwrap_or_default();
-    let tab = |(tab_status, count): &(Option<Status>, Counted)| {
-        let path = list_path(context, &fields.with("status", tab_status.map_or("", Status::as_str)));
-        let name = tab_status.map_or("all", Status::as_str);
-        json!({ "name": name, "count": count.to_string(), "chosen": *tab_status == status, "path": path })
-    };
-
-    let filters = fields.filter_fields();
-    let masking_params = context.masking_params();
-    let older = page.next.map(|next| {
-        let further = page.back_to.map(|_| ("further", "yes"));
-        build_query(&filters, &[&[("after", next.to_string().as_str())], further.as_slice(), masking_params].concat())
-    });
-
-    let not_searched = criteria.partial_search_warning(connection).await?;
-
-    let source_query =
-        build_query(&[filters.clone(), fields.only(&["after", "before", "further"])].concat(), masking_params);
-    let counts_and_links = json!({
-        "not_searched": not_searched.map(to_sentence),
-        "tabs": counts.iter().map(tab).collect::<Value>(),
-        "is_partial": counts.iter().any(|(_, count)| count.more),
-        "count": Counted { more: false, ..count }.to_string(),
-        "at_least": count.more,
-        "one": count.least == 1,
-        "any": !listed.is_empty(),
-        "left": ids_that_left(&listed, status, &page),
-        "source": source_query,
-        "newest": build_query(&filters, masking_params),
-        "fields": filters,
-        "first": after.is_none(),
-        "older": older,
-        "back_to": page.back_to.map(|back_to| time_view(back_to, now)),
-        "can_retry": status.is_none_or(|status| matches!(status, Status::Failed | Status::Cancelled)),
-        "can_cancel": status.is_none_or(|status| matches!(status, Status::Pending | Status::Failed)),
-    });
-    Ok((build_delivery_rows(context, connection, &listed, now).await, counts_and_links))
+        json!({
+            "not_searched": warning,
+            "tabs": counts.iter().map(tab).collect::<Value>(),
+            "is_partial": counts.iter().any(|(_, count)| count.more),
+            "count": Counted { more: false, ..count }.to_string(),
+            "at_least": count.more,
+            "one": count.least == 1,
+            "any": !listed.is_empty(),
+            "left": ids_that_left(listed, *status, page),
+            "source": source_query,
+            "newest": build_query(&filters, masking_params),
+            "fields": filters,
+            "first": is_first_page,
+            "older": older,
+            "back_to": page.back_to.map(|back_to| time_view(back_to, now)),
+            "can_retry": status.is_none_or(|status| matches!(status, Status::Failed | Status::Cancelled)),
+            "can_cancel": status.is_none_or(|status| matches!(status, Status::Pending | Status::Failed)),
+        })
+    }
 }
 
 /// Counts the matches in all statuses together, and then in each.

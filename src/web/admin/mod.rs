@@ -2,10 +2,12 @@
 //! retry, cancel and hold deliveries and change receivers there. The server renders complete pages that work without
 //! JavaScript and load nothing from other servers.
 //!
+//! Most hosts need only [`Visitor`] and [`Role`] from here. They start with [`Postrider::builder`], and mount
+//! `Postrider::admin_routes_for`, which follows a reload.
+//!
 //! Needs the feature `http`.
 //!
-//! Most hosts get the page from [`Postrider::admin_routes_for`](crate::Postrider::admin_routes_for), which follows a
-//! reload. A host without a `Postrider` builds it, and identifies each visitor:
+//! A host without a `Postrider` builds it, and identifies each visitor:
 //!
 //! ```no_run
 //! use axum::http::request::Parts;
@@ -27,6 +29,8 @@
 //! let site = axum::Router::new().nest("/deliveries-admin", router(admin)); // .layer(the host's login)
 //! # Ok(site) }
 //! ```
+//!
+#![doc = embed_link!("Postrider::builder")]
 
 mod announcements;
 mod bulk_action;
@@ -71,10 +75,13 @@ use postrider_actors::ChannelPolicy;
 use sqlx::PgPool;
 use sqlx::postgres::PgConnectOptions;
 
+use self::channel::ChannelReport;
 use self::login::{Login, LoginMethod, PasswordHashLookup};
 use self::login_throttle::LoginThrottle;
 use self::operations::BulkOperationRunner;
 pub(crate) use self::overview::Notice;
+use self::overview::OverviewReport;
+use super::shared_reports::SharedReports;
 use crate::channels::body_limit::add_limit_message;
 use crate::channels::webhook::WebhookKey;
 use crate::host::subsystem::Subsystem;
@@ -118,6 +125,10 @@ type SessionCheck = dyn Fn(&Visitor, Instant) -> bool + Send + Sync;
 
 /// The state of the page. Cheap to clone. When the last clone is dropped, running bulk operations end after their
 /// current batch.
+///
+/// Most hosts never build one. They start with [`Postrider::builder`], and mount `Postrider::admin_routes_for`.
+///
+#[doc = embed_link!("Postrider::builder")]
 #[derive(Clone)]
 pub struct Admin(Arc<AdminInner>);
 
@@ -135,6 +146,10 @@ struct AdminInner {
     session_check: Box<SessionCheck>,
     templates: Handlebars<'static>,
     operations: BulkOperationRunner,
+    /// By the name of the chart's range.
+    overviews: SharedReports<&'static str, OverviewReport>,
+    /// By channel and the name of the chart's range.
+    channel_reports: SharedReports<(String, &'static str), ChannelReport>,
 }
 
 impl std::fmt::Debug for Admin {
@@ -179,6 +194,8 @@ impl Admin {
             session_check: Box::new(|_, _| true),
             templates: view::register_templates().map_err(|error| BrokenTemplate(Box::new(error)))?,
             operations: BulkOperationRunner::default(),
+            overviews: SharedReports::default(),
+            channel_reports: SharedReports::default(),
         })))
     }
 

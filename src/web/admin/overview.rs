@@ -4,17 +4,19 @@ use axum::response::Response;
 use postrider_actors::Status;
 use serde::Serialize;
 use serde_json::{Value, json};
+use sqlx::PgConnection;
 
+use super::announcements::InProgress;
 use super::chart::{TimeRange, build_chart_with_latency};
 use super::context::RequestContext;
+use super::holds;
 use super::incidents::incidents_view;
 use super::problem::PageError;
 use super::replicas::{describe_recovery, summarize_states};
 use super::view::time_view;
-use super::{announcements, holds};
 use crate::model::diagnosis::DeliveryHealth;
-use crate::queue::{self, ChannelActorHealth, Counted, Filter, QueueSnapshot};
-use crate::status::{format_delivered_ratio, read_status, success_label};
+use crate::queue::{self, Activity, ChannelActorHealth, Counted, Filter, QueueSnapshot};
+use crate::status::{StatusReport, format_delivered_ratio, read_status, success_label};
 
 /// The host's own words at the top of the overview.
 #[derive(Serialize)]
@@ -29,29 +31,49 @@ pub(super) async fn show(context: RequestContext) -> Response {
     context.respond("overview", "Overview", page)
 }
 
+/// The costly reads of the page, which all visitors share.
+pub(super) struct OverviewReport {
+    status: StatusReport,
+    channels: Vec<Value>,
+    activity: Vec<Activity>,
+    announcements: InProgress,
+}
+
+impl OverviewReport {
+    async fn read(connection: &mut PgConnection, range: TimeRange) -> Result<Self, sqlx::Error> {
+        let status = read_status(connection, None, None).await?;
+        let mut channels = Vec::new();
+        for name in status.snapshot.verdicts.keys() {
+            let pending = Filter { channel: name.parse().ok(), status: Some(Status::Pending), ..Filter::default() };
+            channels.push(channel_view(&status.snapshot, name, queue::count(connection, &pending).await?));
+        }
+        let activity = queue::activity(connection, range.length(), range.step()).await?;
+        Ok(Self { status, channels, activity, announcements: InProgress::read(connection).await? })
+    }
+}
+
 async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
     let mut connection = context.connection().await?;
-    let status = read_status(&mut connection, None, None).await?;
-    let now = status.now;
-    let mut channels = Vec::new();
-    for name in status.snapshot.verdicts.keys() {
-        let pending = Filter { channel: name.parse().ok(), status: Some(Status::Pending), ..Filter::default() };
-        channels.push(channel_view(&status.snapshot, name, queue::count(&mut connection, &pending).await?));
-    }
-    let all = context.channels(&mut connection).await?;
     let range = TimeRange::from_name(context.query.get("range"));
-    let activity = queue::activity(&mut connection, range.length(), range.step()).await?;
+    let shared = &context.admin.0.overviews;
+    let report = shared
+        .get(&mut connection, range.name(), move |connection| Box::pin(OverviewReport::read(connection, range)))
+        .await?;
+    let all = context.channels(&mut connection).await?;
+
+    let OverviewReport { status, channels, activity, announcements } = &*report;
+    let now = status.now;
     Ok(json!({
         "now": time_view(now, now),
         "notice": context.admin.0.notice,
         "headline": status.headline,
-        "wrong": incidents_view(context, &status, true),
-        "announcements": announcements::in_progress_cards(context, &mut connection, now).await?,
+        "wrong": incidents_view(context, status, true),
+        "announcements": announcements.cards(context, now),
         "channels": channels,
         "unused": all.iter().filter(|name| !status.snapshot.verdicts.contains_key(*name)).collect::<Vec<_>>(),
         "replicas": summarize_states(&status.snapshot.context.reports),
         "can_stop_mail": holds::can_stop_mail(context, &all),
-        "chart": build_chart_with_latency(&activity, range, now),
+        "chart": build_chart_with_latency(activity, range, now),
     }))
 }
 

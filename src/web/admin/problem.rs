@@ -9,9 +9,10 @@ use serde_json::json;
 use super::Admin;
 use super::context::RequestContext;
 use super::view::render;
-use crate::queue::OperateError;
+use crate::model::sqlstate::is_lock_timeout;
+use crate::queue::{OperateError, was_cut_off};
 use crate::receivers::ReceiverError;
-use crate::receivers::third_party::{LockRetries, is_lock_or_idle_timeout};
+use crate::receivers::third_party::LockRetries;
 
 /// The reason that a request failed. The page says nothing about a database error except that there was one.
 #[derive(Debug)]
@@ -22,6 +23,8 @@ pub(super) enum PageError {
     TooMuch,
     /// A statement gave up its wait for a lock.
     Locked,
+    /// The server had ended the session and rolled back its transaction, as it does after a stall.
+    CutOff,
     /// The database takes no writes.
     ReadOnly,
     /// The page's role in the database lacks a privilege.
@@ -65,7 +68,7 @@ pub(super) async fn retry_on_lock_timeout<T, F: Future<Output = Result<T, PageEr
     let mut retries = LockRetries::default();
     loop {
         match action().await {
-            Err(PageError::Locked) if retries.wait().await => {}
+            Err(PageError::Locked | PageError::CutOff) if retries.wait().await => {}
             done => return done,
         }
     }
@@ -73,8 +76,11 @@ pub(super) async fn retry_on_lock_timeout<T, F: Future<Output = Result<T, PageEr
 
 impl From<sqlx::Error> for PageError {
     fn from(error: sqlx::Error) -> Self {
-        if is_lock_or_idle_timeout(&error) {
+        if is_lock_timeout(&error) {
             return Self::Locked;
+        }
+        if was_cut_off(&error) {
+            return Self::CutOff;
         }
         let Some(refused) = error.as_database_error() else { return Self::Database(error) };
         match refused.code().as_deref().unwrap_or_default() {
@@ -122,7 +128,7 @@ pub(super) fn describe_receiver_error(error: &ReceiverError) -> String {
 impl PageError {
     pub(super) const fn status(&self) -> StatusCode {
         match self {
-            Self::Database(_) | Self::TooMuch | Self::Busy | Self::Locked | Self::ReadOnly => {
+            Self::Database(_) | Self::TooMuch | Self::Busy | Self::Locked | Self::CutOff | Self::ReadOnly => {
                 StatusCode::SERVICE_UNAVAILABLE
             }
             Self::MalformedField(_)
@@ -161,12 +167,13 @@ impl PageError {
                 "Nothing is lost: deliveries wait until it is back. `postrider doctor` and the log of this process name the cause. Then reload the page.",
             ),
             Self::TooMuch => (
-                "The search took too long",
-                "Narrow it down: filter by channel and status, by receiver or by ordering key.",
+                "The database took too long",
+                "Narrow a search down: filter by channel and status, or by receiver. Repeat an action: its finished batches stay done.",
             ),
-            Self::Locked => (
-                "Another transaction has locked what this request needs, or this process stalled",
-                "Try again in a moment.",
+            Self::Locked => ("Another transaction has locked what this request needs", "Try again in a moment."),
+            Self::CutOff => (
+                "The database ended the session and rolled back its transaction",
+                "It does that if this process or its network stalls. Try again in a moment.",
             ),
             Self::ReadOnly => (
                 "The database is read-only now",
@@ -265,4 +272,15 @@ pub(super) async fn not_found_page(State(admin): State<Admin>, request: Request)
     let base = request.extensions().get::<NestedPath>().map_or("", NestedPath::as_str);
     let page = json!({ "advice": "Start again from the overview." });
     render(&admin, (base, None), StatusCode::NOT_FOUND, "problem", "This page does not exist", &page)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_session_that_the_server_has_ended_blames_no_lock() {
+        let cut_off = PageError::from(sqlx::Error::Io(std::io::ErrorKind::BrokenPipe.into())).summary();
+        assert!(cut_off.contains("rolled back") && !cut_off.contains("lock"), "{cut_off}");
+    }
 }

@@ -251,6 +251,8 @@ pub(super) struct ScopeFilters {
     receiver: Option<String>,
     /// Only e-mail to this address, or to the account with this handle or id.
     to: Option<String>,
+    /// Only the mail, logouts, security events and SCIM changes of the account with this id.
+    account: Option<String>,
     /// Only the e-mail with this `Message-ID`.
     message_id: Option<String>,
     /// Only the e-mails of the announcement with this id. A plan that cancels them withdraws it.
@@ -281,14 +283,6 @@ pub(super) struct DeliveryPage {
     not_searched: Option<String>,
 }
 
-/// The content of a cursor: the id that the next page begins behind.
-#[derive(Deserialize)]
-#[serde(untagged)]
-enum CursorPosition {
-    Id(Uuid),
-    Legacy(serde::de::IgnoredAny, Uuid),
-}
-
 async fn list(
     context: ApiContext,
     Query(scope): Query<ScopeFilters>,
@@ -313,6 +307,7 @@ pub(super) async fn build_criteria(
         (Criterion::Customer, context.caller.resolve_customer(scope.customer)?),
         (Criterion::Receiver, scope.receiver),
         (Criterion::To, scope.to),
+        (Criterion::Account, scope.account),
         (Criterion::MessageId, scope.message_id),
         (Criterion::Announcement, scope.announcement.map(|id| id.to_string())),
     ]))
@@ -336,7 +331,7 @@ async fn load_page(
     criteria: &Criteria,
     paging: &Paging,
 ) -> Result<Json<DeliveryPage>, ApiError> {
-    let after = paging.decode_cursor()?.map(|(CursorPosition::Id(id) | CursorPosition::Legacy(_, id))| id);
+    let after = paging.decode_cursor::<Uuid>()?;
 
     let mut snapshot = begin_snapshot(connection).await?;
     let page = actions::search(&context.caller, &mut snapshot, criteria, after, paging.limit()?).await?;

@@ -28,7 +28,8 @@ pub(super) async fn guard(State(api): State<Arc<Api>>, request: Request, next: N
     let mut response = match tokio::spawn(handling.in_current_span()).await {
         Ok(Ok(Ok(response))) => rejection_to_problem(response).await,
         Ok(Ok(Err(error))) => error.into_response(),
-        Ok(Err(_)) => ApiError::unavailable("the request took too long").into_response(),
+        Ok(Err(_)) => ApiError::unavailable("the request took too long, and may have been carried out all the same")
+            .into_response(),
         Err(error) => ApiError::internal(&error).into_response(),
     };
     response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));

@@ -2,6 +2,8 @@
 //! and mail. It calls the same functions as the command line and the admin page. The reference is the OpenAPI document
 //! at `/openapi.json`.
 //!
+//! Most hosts do not need this module. They start with [`Postrider::builder`], and mount `Postrider::api_routes`.
+//!
 //! Needs the feature `http`.
 //!
 //! Every request needs one of the [`tokens`], and the API answers 404 until one exists.
@@ -15,6 +17,8 @@
 //! axum::Router::new().nest_service("/api/v1", router(api))
 //! # }
 //! ```
+//!
+#![doc = embed_link!("Postrider::builder")]
 
 mod context;
 mod customer_tokens;
@@ -46,6 +50,7 @@ use sqlx::postgres::PgConnectOptions;
 use utoipa_axum::router::OpenApiRouter;
 
 use self::limits::RequestLimiter;
+use super::shared_reports::SharedReports;
 use crate::channels::logout::Clients;
 use crate::channels::scim::Destinations;
 use crate::channels::ssf::Streams;
@@ -55,16 +60,22 @@ use crate::keys::seal_key::SealKey;
 use crate::model::limits::of_api;
 use crate::outbound::AddressPolicy;
 use crate::primary::Primary;
+use crate::status::StatusReport;
 
 /// The only path that needs no token.
 const OPENAPI_PATH: &str = "/openapi.json";
 
 /// The settings of the API.
+///
+/// Most hosts never build one. They start with [`Postrider::builder`], and mount `Postrider::api_routes`.
+///
+#[doc = embed_link!("Postrider::builder")]
 #[derive(Debug)]
 pub struct Api {
     config: Arc<ActionConfig>,
     seal_key: Option<SealKey>,
     limits: RequestLimiter,
+    status: SharedReports<(), StatusReport>,
 }
 
 impl Api {
@@ -85,7 +96,7 @@ impl Api {
     }
 
     pub(crate) fn with_config(config: Arc<ActionConfig>) -> Self {
-        Self { config, seal_key: None, limits: RequestLimiter::new(Self::PER_SECOND) }
+        Self { config, seal_key: None, limits: RequestLimiter::new(Self::PER_SECOND), status: SharedReports::default() }
     }
 
     /// Judges the addresses in URLs with the policy of your channels. Private networks stay closed to customers'

@@ -29,7 +29,7 @@ pub(super) struct ApiError {
     challenge: Option<&'static str>,
 }
 
-/// Marks the response to a request that gave up its wait for a lock, and can start over.
+/// Marks the response to a request that gave up its wait for a lock or was cut off, and can start over.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct LockTimeoutMarker;
 
@@ -125,8 +125,11 @@ impl From<ActionError> for ApiError {
             ActionError::Conflict(why) => Self::conflict(why),
             ActionError::Invalid(why) => Self::invalid(why),
             ActionError::LockTimeout => {
-                let unavailable =
-                    Self::unavailable("another transaction has locked what the request needs, or this process stalled");
+                let unavailable = Self::unavailable("another transaction has locked what the request needs");
+                Self { lock_timeout: Some(LockTimeoutMarker), ..unavailable }
+            }
+            ActionError::CutOff => {
+                let unavailable = Self::unavailable("the database ended the session and rolled back its transaction");
                 Self { lock_timeout: Some(LockTimeoutMarker), ..unavailable }
             }
             ActionError::Unavailable(error) => {
@@ -177,4 +180,15 @@ pub(super) async fn rejection_to_problem(response: Response) -> Response {
         _ => String::from_utf8_lossy(&text),
     };
     ApiError::new(status, detail).into_response()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_session_that_the_server_has_ended_starts_over_and_blames_no_lock() {
+        let ApiError { detail, lock_timeout, .. } = sqlx::Error::Io(std::io::ErrorKind::BrokenPipe.into()).into();
+        assert!(detail.contains("rolled back") && !detail.contains("lock") && lock_timeout.is_some(), "{detail}");
+    }
 }

@@ -1,6 +1,7 @@
 //! The state of each channel and replica, and the current problems.
 
 use axum::Json;
+use axum::response::{IntoResponse, Response};
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -12,7 +13,7 @@ use super::holds::{HeldChannel, held_channels};
 use super::openapi::RouteBuilder;
 use super::problem::ApiError;
 use crate::queue::{self, ChannelOverview, Problem, ReplicaReport};
-use crate::status::{Headline, RemainingAccess, StatusReport, read_status};
+use crate::status::{Headline, RemainingAccess, read_status};
 
 pub(super) fn routes() -> Vec<UtoipaMethodRouter> {
     let route = RouteBuilder::new(
@@ -23,28 +24,33 @@ pub(super) fn routes() -> Vec<UtoipaMethodRouter> {
     );
     vec![
         route
-            .description("Not for a customer's token. Counts stop at 10,000.")
-            .response::<Summary>(200)
+            .description(
+                "Not for a customer's token. Counts stop at 10,000. `channels` and `held_channels` are read for each \
+                 request. The other fields may be 5 s old, but are never older than an action in the history.",
+            )
+            .response::<Summary<'_>>(200)
             .handler(summary),
     ]
 }
 
 #[derive(Serialize, ToSchema)]
-struct Summary {
+struct Summary<'a> {
     /// Whether resets and logouts are being delivered.
-    headline: Headline,
+    headline: &'a Headline,
     /// The channels that have deliveries.
     channels: Vec<ChannelSummary>,
     /// The channels that are held as a whole, also those without deliveries.
     held_channels: Vec<HeldChannel>,
     /// Those that hold up most come first.
-    problems: Vec<Problem>,
+    problems: &'a [Problem],
     /// Up to 1,000 users and groups who may still have access at a SCIM destination, because a change is overdue.
     may_have_access: Vec<RemainingAccess>,
     /// Whether `may_have_access` may be incomplete. It can be true although that list is empty.
     may_have_access_capped: bool,
+    /// Sentences about the SCIM destinations whose new groups are overdue, or whose groups have all been removed.
+    notes_on_groups: Vec<String>,
     /// The running replicas, and the latest 20 that fell silent within a day. Those with problems come first.
-    replicas: Vec<ReplicaReport>,
+    replicas: &'a [ReplicaReport],
 }
 
 #[derive(Serialize, ToSchema)]
@@ -75,21 +81,24 @@ impl From<ChannelOverview> for ChannelSummary {
     }
 }
 
-async fn summary(context: ApiContext) -> Result<Json<Summary>, ApiError> {
+async fn summary(context: ApiContext) -> Result<Response, ApiError> {
     context.deny_customer_token("read the summary")?;
     let mut connection = context.connect().await?;
+    // The counts are not shared, so that they include a message that the client has just recorded.
     let channels = queue::channels_with_rows(&mut connection).await?;
     let channels = queue::overview(&mut connection, &channels).await?.into_iter().map(Into::into).collect();
-    let StatusReport { headline, access, problems, snapshot, .. } = read_status(&mut connection, None, None).await?;
+    let status = context.api.status.get(&mut connection, (), |connection| read_status(connection, None, None)).await?;
     let held_channels = held_channels(&context, &mut connection).await?;
 
-    Ok(Json(Summary {
-        headline,
+    let summary = Summary {
+        headline: &status.headline,
         channels,
         held_channels,
-        problems,
-        may_have_access: access.holders().cloned().collect(),
-        may_have_access_capped: access.is_truncated,
-        replicas: snapshot.context.reports,
-    }))
+        problems: &status.problems,
+        may_have_access: status.access.holders().cloned().collect(),
+        may_have_access_capped: status.access.is_truncated,
+        notes_on_groups: status.access.notes_on_groups(),
+        replicas: &status.snapshot.context.reports,
+    };
+    Ok(Json(summary).into_response())
 }

@@ -1,4 +1,6 @@
 //! Adds, lists and revokes the tokens of the API. The database stores only their digests.
+//!
+//! A host needs this module only to manage tokens from its own code, in place of the command line.
 
 use std::str::FromStr;
 use std::time::Duration;
@@ -11,15 +13,13 @@ use uuid::Uuid;
 
 use crate::customer::{NameError, check_name};
 use crate::identity::directory::TokenDigest;
-use crate::keys::hex;
 use crate::queue::{Operator, interval, log_action};
 
 /// Lets scanners for leaked secrets recognize a token.
 const PREFIX: &str = "postrider_";
 /// Follows the prefix of a token that expires.
 const EXPIRING_MARKER: &str = "x_";
-/// Follows the prefix of a token that only sends. Replicas of 0.3.0 do not know this limit, and refuse a text of this
-/// form.
+/// Follows the prefix of a token that only sends.
 const SEND_ONLY_MARKER: &str = "s_";
 const RANDOM_BYTES: usize = 32;
 const MAX_NAME_CHARS: usize = 100;
@@ -207,7 +207,7 @@ pub(super) async fn issue(
     let mut random = [0; RANDOM_BYTES];
     aws_lc_rs::rand::fill(&mut random).map_err(|_| TokenError::Random)?;
     let marker = if scope.only_sends() { Some(SEND_ONLY_MARKER) } else { scope.expires_in.map(|_| EXPIRING_MARKER) };
-    let token_text = [PREFIX, marker.unwrap_or_default(), &hex(&random)].concat();
+    let token_text = [PREFIX, marker.unwrap_or_default(), &hex::encode(random)].concat();
 
     let mut transaction = connection.begin().await?;
     delete_expired(&mut transaction, name).await?;

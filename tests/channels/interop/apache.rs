@@ -31,7 +31,7 @@ impl Apache {
     pub async fn try_start(ca: &Ca, issuer: &str, algorithm: SigningAlgorithm, port: u16) -> Option<Self> {
         assert!(
             Path::new(PROGRAM).exists() && Path::new(MODULES).join("mod_auth_openidc.so").exists(),
-            "Apache with mod_auth_openidc is not installed: run scripts/install-test-peers.sh"
+            "Apache with mod_auth_openidc is not installed: run scripts/install/test-peers.sh"
         );
         let folder = Folder::new("apache");
         folder.write("apache.conf", &configuration(folder.path(), ca.path(), issuer, algorithm, port));

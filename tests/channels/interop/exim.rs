@@ -27,7 +27,7 @@ impl Exim {
     /// Starts a relay that presents the own certificate of `ca`.
     pub async fn start(ca: &Ca) -> Self {
         let program = installed().join("mail-servers/exim/usr/sbin/exim4");
-        assert!(program.exists(), "{} is missing: run scripts/install-test-peers.sh", program.display());
+        assert!(program.exists(), "{} is missing: run scripts/install/test-peers.sh", program.display());
         let folder = Folder::new("exim");
         folder.write("server.pem", &ca.identity().to_pem());
         folder.write("exim.conf", &configuration(folder.path(), &program));

@@ -9,6 +9,7 @@ use postrider::channels::Email;
 use postrider::channels::mail::{Attachment, DkimSigner, Mail, Mailer};
 use postrider::identity::ReferenceDirectory;
 use postrider::keys::signing::{SigningAlgorithm, SigningKey};
+use postrider::send::Outbox;
 use serde_json::json;
 
 use crate::interop::postfix::PASSWORD;
@@ -35,7 +36,7 @@ fn mime(kind: &str) -> String {
 /// Sends each message to one mailbox. Returns the errors.
 async fn send(world: &MailFixture, mailer: Mailer, messages: &[String]) -> Vec<String> {
     for mime in messages {
-        Mail::mime(mime.clone()).to("someone@mail.test").send(&mut world.connect().await).await.unwrap();
+        Outbox::new().send(&mut world.connect().await, Mail::mime(mime.clone()).to("someone@mail.test")).await.unwrap();
     }
     let subsystem = world.start_with(Channels::new(vec![Arc::new(Email::without_links(mailer))]).unwrap()).await;
     world.settled().await;
@@ -98,7 +99,7 @@ async fn a_pdf_opens_from_the_mailbox_and_its_signature_holds() {
     let pdf = format!("%PDF-1.7\n{}%%EOF\n", "% 0123456789ü\n".repeat(20_000));
     let mail = Mail::new("Invoice 7", "See the file.").to("someone@mail.test");
     let mail = mail.with_attachment(Attachment::new("Größe.pdf", "application/pdf", &pdf));
-    mail.send(&mut world.connect().await).await.unwrap();
+    Outbox::new().send(&mut world.connect().await, mail).await.unwrap();
     assert_eq!(send(&world, world.mailer(Some(relaying.smtp())).signing(Arc::clone(&signer)), &[]).await, [""; 0]);
 
     let delivered = relaying.postfix.messages("someone@mail.test", 1).await.remove(0);

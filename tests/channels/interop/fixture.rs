@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use postrider::channels::logout::FORM_CONTENT_TYPE;
 use postrider::identity::{AccountId, NewClient, SessionId, create_session, register_client};
+use postrider::internal::FORM_CONTENT_TYPE;
 use postrider::keys::signing::{SigningAlgorithm, SigningKey, SigningKeys};
 use postrider::outbound::HeaderMap;
 use postrider::outbound::header::{CONTENT_TYPE, HeaderValue};

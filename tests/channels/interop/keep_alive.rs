@@ -9,7 +9,7 @@ use support::outbound::{Ca, without_names};
 use support::program::{Serve, TIMEOUT, secret};
 use support::{eventually, temp_dir};
 
-/// Longer than a connection is used without evidence.
+/// Longer than a connection is kept without `Keep-Alive`.
 const GAP: Duration = Duration::from_secs(5);
 
 #[tokio::test]

@@ -92,7 +92,7 @@ impl Postfix {
     pub async fn try_start(ca: &Ca, ports: Ports) -> Option<Self> {
         assert!(
             Path::new(DAEMONS).join("master").exists() && Path::new("/usr/sbin/saslpasswd2").exists(),
-            "Postfix with Cyrus SASL is not installed: run scripts/install-test-peers.sh"
+            "Postfix with Cyrus SASL is not installed: run scripts/install/test-peers.sh"
         );
         let folder = Folder::new("postfix");
         configure(&folder, ca, ports);

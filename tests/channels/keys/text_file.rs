@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use postrider::channels::mail::SealKey;
 use postrider::channels::mail::links::LinkKeys;
 use postrider::channels::webhook::WebhookKey;
+use postrider::internal::text_file::{self, SMALL};
 use postrider::keys::signing::{KeyFile, SigningKey, SigningKeys};
-use postrider::keys::text_file::{self, SMALL};
 use postrider::outbound::{HttpsClient, HttpsConfig};
 
 fn cases(kind: &str) -> Vec<String> {

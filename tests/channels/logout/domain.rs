@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use postrider::channels::BackchannelLogout;
-use postrider::identity::directory::events::SessionRevoked;
 use postrider::identity::directory::{Directory, SessionClient};
 use postrider::identity::{
-    NewClient, RegistrationError, RevokedBy, SessionId, Sessions, create_session, register_client, revoke_sessions,
+    NewClient, RegistrationError, RevokedBy, SessionId, SessionRevoked, Sessions, create_session, register_client,
+    revoke_sessions,
 };
 use postrider::keys::signing::{SigningAlgorithm, SigningKey, SigningKeys};
 use postrider::outbound::{AddressPolicy, DestinationError};

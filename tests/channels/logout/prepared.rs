@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider::host::channel::{Channel, Channels};
 use postrider::outbound::{Bytes, Destination, HeaderMap, HttpsClient, judge};
 use postrider::queue::{Effect, Reads};
-use postrider::{Event, NewDelivery, Occurred, RecordError, Recorder, Subsystem, SubsystemConfig};
-use postrider_actors::{Attempted, ChannelName, EngineConfig, Lease, Outcome, QueueError, Reason, Transport};
+use postrider::{
+    Channel, ChannelPolicy, Channels, Event, NewDelivery, Occurred, RecordError, Recorder, Subsystem, SubsystemConfig,
+};
+use postrider_actors::{Attempted, EngineConfig, Lease, Outcome, QueueError, Reason, Transport};
 use sqlx::PgConnection;
 use tokio_util::sync::CancellationToken;
 
@@ -29,12 +30,8 @@ struct Numbering(Arc<HttpsClient>);
 
 #[async_trait]
 impl Channel for Numbering {
-    fn name(&self) -> ChannelName {
-        "numbering".parse().unwrap()
-    }
-
-    fn max_age(&self) -> Duration {
-        Duration::from_secs(3600)
+    fn policy(&self) -> ChannelPolicy {
+        ChannelPolicy::named("numbering").with_max_age(Duration::from_secs(3600))
     }
 
     async fn deliveries(&self, _: &mut PgConnection, event: &Occurred<'_>) -> Result<Vec<NewDelivery>, RecordError> {

@@ -8,6 +8,7 @@ use postrider::channels::Email;
 use postrider::channels::mail::content::{Letterhead, Renderer};
 use postrider::channels::mail::{Attachment, EmailAddress, Mail, Mailbox, Mailer, SealKey};
 use postrider::identity::ReferenceDirectory;
+use postrider::send::Outbox;
 use postrider::{Channels, Subsystem};
 use postrider_actors::DeliveryId;
 use proptest::collection::{btree_map, vec};
@@ -55,7 +56,7 @@ impl Office {
     async fn verdicts(&mut self, mail: &Value) -> Vec<Verdict> {
         let mut verdicts = vec![in_sql(&mut self.connection, mail).await];
         for typed in typed(mail).into_iter().flat_map(|typed| [typed.clone(), typed.sealed(&self.key)]) {
-            verdicts.push(typed.send(&mut self.connection).await.map_err(|error| error.to_string()));
+            verdicts.push(Outbox::new().send(&mut self.connection, typed).await.map_err(|error| error.to_string()));
         }
         self.accepted.extend(verdicts.iter().flatten().flatten().map(|id| (*id, mail.clone())));
         verdicts

@@ -2,13 +2,19 @@
 
 use std::time::Duration;
 
-use postrider::outbound::{Bytes, HeaderMap, HttpsClient, HttpsConfig, judge};
+use postrider::outbound::{AddressPolicy, Bytes, Destination, HeaderMap, HttpsClient, HttpsConfig, judge};
 use postrider_actors::{Outcome, Reason};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpListener;
+use tokio::time::timeout;
 
 use crate::clock;
 use support::outbound::{
     Ca, Dns, Found, Receiver, Step, at, client, client_asking, config, destination, http, post, post_status,
 };
+
+/// Well within a send timeout, by the simulated clock.
+const SOON: Duration = Duration::from_secs(5);
 
 /// An answer that lets the client keep the connection.
 fn whole() -> Vec<u8> {
@@ -56,6 +62,7 @@ async fn the_status_counts_beside_a_malformed_header_and_that_connection_is_not_
 /// The client must not take a late answer of one receiver for that of another one behind the same host.
 #[tokio::test]
 async fn a_connection_serves_one_url_alone() {
+    clock::simulate();
     let ca = Ca::new();
     let receiver = Receiver::start(ca.certify(&["127.0.0.1"]), answers(2, &whole())).await;
     let client = client(&ca);
@@ -161,5 +168,64 @@ async fn an_idle_connection_is_closed_after_its_idle_timeout() {
         receiver.client_gone().await;
         assert_eq!(post_status(&client, &at(&receiver, "/")).await, 200);
         assert_eq!(receiver.connections(), 2);
+    }
+}
+
+#[tokio::test]
+async fn an_idle_connection_makes_way_for_another_url_and_another_client_at_a_server_with_one_worker() {
+    clock::simulate();
+    let ca = Ca::new();
+    let answer = http("200 OK", &["Content-Length: 0", "Keep-Alive: timeout=75"], "");
+    let receiver = Receiver::with_one_worker(ca.certify(&["127.0.0.1"]), answers(1, &answer)).await;
+    let (one, other) = (client(&ca), client(&ca));
+
+    for (client, path) in [(&one, "/a"), (&one, "/b"), (&other, "/b")] {
+        assert_eq!(timeout(SOON, post_status(client, &at(&receiver, path))).await, Ok(200), "{path}");
+    }
+}
+
+#[tokio::test]
+async fn a_burst_gets_through_a_server_with_one_worker_although_a_connection_is_always_busy() {
+    clock::simulate();
+    let ca = Ca::new();
+    let slow_answer = [Step::Trickle(whole(), Duration::from_millis(2)), Step::NextRequest];
+    let steps = slow_answer.into_iter().cycle().take(1000).collect();
+    let receiver = Receiver::with_one_worker(ca.certify(&["127.0.0.1"]), steps).await;
+    let (client, target) = (client(&ca), at(&receiver, "/"));
+    assert_eq!(post_status(&client, &target).await, 200);
+
+    let busy = async {
+        loop {
+            post(&client, &target).await.unwrap().body(2).await;
+        }
+    };
+    let other = at(&receiver, "/other");
+    let post_other = || post_status(&client, &other);
+    let burst = async { tokio::join!(post_other(), post_other(), post_other(), post_other()) };
+    tokio::select! {
+        () = busy => unreachable!(),
+        statuses = timeout(SOON, burst) => assert_eq!(statuses, Ok((200, 200, 200, 200))),
+    }
+}
+
+#[tokio::test]
+async fn an_idle_connection_makes_way_without_tls_too() {
+    clock::simulate();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            let mut request = [0; 1024];
+            while stream.read(&mut request).await.is_ok_and(|read| read > 0) {
+                stream.write_all(&whole()).await.unwrap();
+            }
+        }
+    });
+
+    let (ca, policy) = (Ca::new(), AddressPolicy::default().confined_to_this_machine());
+    let client = HttpsClient::new(HttpsConfig { policy, ..config(&ca) }).unwrap();
+    for path in ["a", "b"] {
+        let target = Destination::parse_with(&format!("http://{address}/{path}"), client.policy()).unwrap();
+        assert_eq!(timeout(SOON, post_status(&client, &target)).await, Ok(200), "{path}");
     }
 }

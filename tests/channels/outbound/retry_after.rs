@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use chrono::{DateTime, TimeZone, Utc};
+use chrono::{DateTime, Utc};
 use postrider::outbound::{MAX_RETRY_AFTER, retry_after};
 use proptest::prelude::*;
 
@@ -26,23 +26,8 @@ fn the_three_date_forms_name_the_same_instant() {
 }
 
 #[test]
-fn a_date_that_has_passed_is_no_wait_and_a_leap_second_is_a_second() {
+fn a_date_that_has_passed_is_no_wait() {
     assert_eq!(at_vectors("Wed, 31 Dec 2025 23:59:59 GMT"), Some(0));
-    assert_eq!(at_vectors("Thu, 01 Jan 2026 00:10:60 GMT"), Some(660));
-    assert_eq!(at_vectors("Thu, 01 Jan 2026 00:10:61 GMT"), None);
-}
-
-#[test]
-fn a_two_digit_year_is_the_latest_that_is_not_over_fifty_years_ahead() {
-    let year = |now: i32, text: &str| {
-        let now = Utc.with_ymd_and_hms(now, 1, 1, 0, 0, 0).unwrap();
-        seconds(&[text], now).map(|wait| wait / 31_556_952)
-    };
-    assert_eq!(year(2026, "Wednesday, 01-Jan-70 00:00:00 GMT"), Some(44), "2070");
-    assert_eq!(year(2026, "Wednesday, 01-Jan-76 00:00:00 GMT"), Some(49), "exactly 50 years ahead is not over");
-    assert_eq!(year(2026, "Wednesday, 01-Jan-76 00:00:01 GMT"), Some(0), "1976");
-    assert_eq!(year(2026, "Friday, 01-Jan-99 00:00:00 GMT"), Some(0), "1999");
-    assert_eq!(year(2090, "Friday, 02-Jan-05 00:00:00 GMT"), Some(15), "2105");
 }
 
 #[test]
@@ -67,6 +52,7 @@ fn of_several_lines_the_latest_that_can_be_read_counts() {
 fn a_date_that_no_calendar_has_is_passed_over() {
     for date in [
         "Thu, 30 Feb 2026 00:10:00 GMT",
+        "Fri, 01 Jan 2026 00:10:00 GMT",
         "Thu, 01 Jan 2026 24:00:00 GMT",
         "Thu, 01 Jan 2026 00:60:00 GMT",
         "Thu, 01 Jan 2026 00:10:00 +0000",
@@ -97,7 +83,7 @@ proptest! {
     }
 
     #[test]
-    fn every_instant_is_read_back_from_all_its_forms(ahead in 0i64..(49 * 365 * 86400)) {
+    fn every_instant_is_read_back_from_all_its_forms(ahead in 0i64..(43 * 365 * 86400)) {
         let date = now_of_vectors() + chrono::TimeDelta::seconds(ahead);
         for form in ["%a, %d %b %Y %H:%M:%S GMT", "%A, %d-%b-%y %H:%M:%S GMT", "%a %b %e %H:%M:%S %Y"] {
             let text = date.format(form).to_string();

@@ -60,13 +60,17 @@ impl Site {
 
     async fn add(&self, customer: &str, is_ordered: bool, scripts: Vec<Vec<Step>>) -> Receiver {
         let receiver = Receiver::scripted(self.ca.certify(&["127.0.0.1"]), scripts).await;
+        self.add_endpoint(customer, is_ordered, &receiver).await;
+        receiver
+    }
+
+    async fn add_endpoint(&self, customer: &str, is_ordered: bool, receiver: &Receiver) {
         let add = format!(
             "insert into postrider.webhook_endpoints (id, owner, url, event_types, is_ordered)
              values (gen_random_uuid(), '{customer}', 'https://127.0.0.1:{}/', '{{*}}', {is_ordered})",
             receiver.port()
         );
         self.database.execute(&add).await;
-        receiver
     }
 
     async fn send(&self, customer: &str, count: usize) {
@@ -87,7 +91,7 @@ impl Site {
     /// Sends webhooks to handlers that work, and asserts how far the sending gets before they end.
     async fn assert_sending_pauses_at(&self, is_ordered: bool, requests: usize, succeeded: usize) {
         let done = CancellationToken::new();
-        let until_closed = vec![Step::Send(http("200 OK", &[], "begun")), Step::Await(done.clone())];
+        let until_closed = vec![Step::Send(http("200 OK", &["Connection: close"], "begun")), Step::Await(done.clone())];
         let receiver = self.add("acme", is_ordered, vec![until_closed]).await;
         self.send("acme", requests + 1).await;
         eventually(TIMEOUT, "the handlers begin", async || receiver.seen().len() >= requests).await;
@@ -142,6 +146,18 @@ async fn a_body_that_never_ends_is_left_at_its_size_limit_or_at_the_deadline() {
 
     clock::skip(SKIPPED).await;
     timeout(TIMEOUT, silent.client_gone()).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_response_without_a_length_blocks_no_server_with_one_worker() {
+    let site = Site::patient().await;
+    let steps = vec![Step::Send(http("200 OK", &[], "ok")), Step::AwaitClose];
+    let receiver = Receiver::with_one_worker(site.ca.certify(&["127.0.0.1"]), steps).await;
+    site.add_endpoint("acme", false, &receiver).await;
+
+    site.send("acme", 4).await;
+    site.wait_until_all_succeeded().await;
+    assert_eq!(site.count("attempt > 1").await, 0);
 }
 
 #[tokio::test]

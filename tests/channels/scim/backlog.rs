@@ -14,7 +14,7 @@ const ATTEMPTED: &str = "select count(*) from postrider.deliveries
 const RENAME_OFTEN: &str = "select postrider.put_group('g', 'Staff ' || n) from generate_series(1, 30) n";
 
 pub async fn assert_keys_are_sound(world: &ScimFixture) {
-    let policy = ChannelPolicy { name: Scim::channel_name(), max_age: Scim::MAX_AGE };
+    let policy = ChannelPolicy::new(Scim::channel_name(), Scim::MAX_AGE);
     let policy = AuditPolicy { channels: vec![policy], older_than: SOON, rows: 1000.try_into().unwrap() };
     let audited = audit::audit(&mut world.database.connect().await, &policy, SOON).await.unwrap();
     assert_eq!(audited.findings, []);

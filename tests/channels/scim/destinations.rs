@@ -1,14 +1,14 @@
 //! Destinations that are paused, removed or without a readable secret, and the texts that are never stored or logged.
 
-use postrider::channels::scim::{destinations, pause_destination, remove_destination};
+use postrider::channels::scim::{Destinations, destinations};
 use postrider_actors::{Outcome, Reason};
 
 use crate::scim::fixture::{SOON, ScimFixture, ScimServerFixture};
 use crate::scim::front::Behind;
 use crate::scim::played::Played;
 use crate::scim::server::TOKEN;
-use support::eventually;
 use support::outbound::{Captured, without_refusals};
+use support::{eventually, receivers};
 
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
@@ -17,13 +17,9 @@ async fn a_paused_destination_waits_without_blocking_others() {
     let (world, paused) = (&site.world, site.destination);
     let other = world.front(Behind::Server(site.server.port)).await;
     let mut connection = world.database.connect().await;
-    assert_eq!(pause_destination(&mut connection, paused, true).await.unwrap(), Some(true));
-    assert_eq!(pause_destination(&mut connection, paused, true).await.unwrap(), Some(false));
+    assert!(receivers::hold(&Destinations, &mut connection, paused).await);
+    assert!(!receivers::hold(&Destinations, &mut connection, paused).await);
     assert!(destinations(&mut connection).await.unwrap()[0].is_paused);
-    assert_eq!(pause_destination(&mut connection, paused, false).await.unwrap(), Some(true));
-    // As release 0.1.0 has paused it, and as the migration finds it.
-    world.database.execute("update postrider_identity.scim_destinations set status = 'paused'").await;
-    world.database.execute(include_str!("../../../migrations/identity/0014_paused_destinations.sql")).await;
     world.account("ada").await;
     let subsystem = world.start().await;
     world.destination("other", &other.url()).await;
@@ -46,8 +42,7 @@ async fn removing_a_destination_cancels_pending_and_late_deliveries() {
     let mut host = world.pool().begin().await.unwrap();
     let late = postrider::identity::account_changed(&mut host, &world.recorder, ada).await.unwrap();
     let mut connection = world.database.connect().await;
-    assert!(remove_destination(&mut connection, id).await.unwrap());
-    assert!(!remove_destination(&mut connection, id).await.unwrap());
+    receivers::remove(&Destinations, &mut connection, id).await;
     assert_eq!(world.ends().await, ["cancelled receiver_removed"]);
     host.commit().await.unwrap();
     late.committed();

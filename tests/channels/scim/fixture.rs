@@ -5,15 +5,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use postrider::channels::Scim;
-use postrider::channels::scim::{Comparison, NewDestination, Repaired, Synchronised, add_destination, synchronise};
+use postrider::channels::scim::{Comparison, DestinationSettings, Destinations, Repaired, Synchronised, synchronise};
 use postrider::identity::directory::ProvisioningDirectory;
 use postrider::identity::{
     AccountId, ActError, Acted, DestinationId, GroupId, ReferenceDirectory, account_changed, add_address,
     create_account, create_group, delete_account, join_group, leave_group,
 };
+use postrider::internal::{NewDestination, add_destination};
 use postrider::keys::secrets::{SecretError, SecretRef, SecretText, Secrets};
 use postrider::outbound::{HttpsClient, HttpsConfig};
+use postrider::queue::Operator;
 use postrider::queue::{self, DeliveryRow, Listing, Reads};
+use postrider::receivers::{self, AccessChange, Change, ReceiverError};
 use postrider::{Channel, Channels, Recorder, Subsystem, SubsystemConfig};
 use postrider_actors::EngineConfig;
 use serde_json::{Value, json};
@@ -84,6 +87,28 @@ impl ScimFixture {
         let secret = "test:app".parse().unwrap();
         let destination = NewDestination { name, base_url: url, secret: &secret };
         add_destination(&mut self.database.pool().acquire().await.unwrap(), &destination, &loopback()).await.unwrap()
+    }
+
+    pub async fn change_destination(
+        &self,
+        id: DestinationId,
+        settings: DestinationSettings,
+    ) -> Result<(), ReceiverError> {
+        let connection = &mut *self.pool().acquire().await.unwrap();
+        let receiver = receivers::get(&Destinations, connection, &id.to_string()).await.unwrap().unwrap();
+        let mut change = Change::default();
+        change.settings = settings;
+        let by = Operator::new("olga").unwrap();
+        receivers::change(&Destinations, connection, &receiver, &change, &loopback(), &by).await.map(drop)
+    }
+
+    /// Assigns these groups, or everyone if there is none.
+    pub async fn assign(&self, id: DestinationId, groups: &[&str]) {
+        let mut settings = DestinationSettings::default();
+        settings.groups = (!groups.is_empty()).then(|| groups.iter().map(|id| (*id).to_owned()).collect());
+        settings.everyone = groups.is_empty();
+        settings.confirmed = AccessChange::new(u64::MAX, u64::MAX);
+        self.change_destination(id, settings).await.unwrap();
     }
 
     /// Compares a destination with all accounts and groups.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use postrider::channels::scim::{destination, pause_destination};
+use postrider::channels::scim::{Destinations, destination};
 use postrider::identity::{AccountId, GroupId, rename_group};
 use serde_json::{Value, json};
 
@@ -49,7 +49,11 @@ async fn stored_patches(site: &Imitated) -> Option<bool> {
 }
 
 async fn hold(site: &Imitated, is_held: bool) {
-    pause_destination(&mut site.world.database.connect().await, site.destination, is_held).await.unwrap();
+    let connection = &mut site.world.database.connect().await;
+    match is_held {
+        true => support::receivers::hold(&Destinations, connection, site.destination).await,
+        false => support::receivers::release(&Destinations, connection, site.destination).await,
+    };
 }
 
 fn puts(site: &Imitated) -> usize {

@@ -1,5 +1,6 @@
 //! The channel scim end to end: reference domain, PostgreSQL, actors, and real or imitated servers behind TLS.
 
+mod assignment;
 mod backlog;
 mod checks;
 mod comparison;
@@ -7,6 +8,7 @@ mod conflicts;
 mod costs;
 mod destinations;
 mod django;
+mod ended_access;
 mod failed_revocations;
 pub mod fixture;
 mod front;

@@ -5,13 +5,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider::channels::scim::{Subject, destinations, synchronise};
-use postrider::channels::{Scim, ScimPayload};
-use postrider::identity::directory::events::{AccountChanged, GroupChanged};
-use postrider::identity::{AccountId, DestinationId, ReferenceDirectory, account_changed};
-use postrider::model::event::{Occurred, RecordError};
+use postrider::channels::Scim;
+use postrider::channels::scim::{ScimPayload, Subject, destinations, synchronise};
+use postrider::identity::{
+    AccountChanged, AccountId, DestinationId, GroupChanged, ReferenceDirectory, account_changed,
+};
 use postrider::queue::{self, Effect, Reads, audit};
-use postrider::{Channel, ChannelPolicy, Channels, NewDelivery, Recorder, Subsystem, SubsystemConfig};
+use postrider::{
+    Channel, ChannelPolicy, Channels, NewDelivery, Occurred, RecordError, Recorder, Subsystem, SubsystemConfig,
+};
 use postrider_actors::{AuditPolicy, Backoff, EngineConfig, Transport};
 use sqlx::PgConnection;
 
@@ -60,7 +62,7 @@ async fn start_with_long_backoff(world: &ScimFixture) -> Subsystem {
 /// Waits until one delivery is in a backoff and no wake is left, and returns the number of its attempts.
 async fn attempts_in_backoff(world: &ScimFixture) -> i32 {
     let attempts = "select max(attempt) from postrider.deliveries
-                     where status = 'pending' and claim_token is null and due_at > now()
+                     where status = 'pending' and claim_token is null and due_at > clock_timestamp()
                        and not exists (select from postrider.delivery_wakes)";
     let attempts = async || world.database.scalar::<Option<i32>>(attempts).await;
     eventually(SOON, "the head is in a backoff", async || attempts().await.is_some()).await;
@@ -356,7 +358,7 @@ async fn what_an_earlier_release_recorded_keeps_its_place_among_the_others() {
     let last: Vec<_> = recorded(ada).await.into_iter().skip(4).collect();
     assert_eq!(last, [(key(Some(ada)), 1), (key(Some(ada)), 2)]);
     subsystem.shut_down().await;
-    let policy = postrider_actors::ChannelPolicy { name: Scim::channel_name(), max_age: Scim::MAX_AGE };
+    let policy = postrider_actors::ChannelPolicy::new(Scim::channel_name(), Scim::MAX_AGE);
     let policy = AuditPolicy { channels: vec![policy], older_than: Duration::ZERO, rows: 1000.try_into().unwrap() };
     let audited = audit::audit(&mut world.database.connect().await, &policy, SOON).await.unwrap();
     assert_eq!(audited.findings, []);

@@ -10,13 +10,14 @@ use postrider::identity::{
     AccountChanged, AccountId, DestinationId, GroupId, ReferenceDirectory, account_changed, create_account,
     delete_account,
 };
-use postrider::{Channels, Recorder};
+use postrider::{Channels, Postrider, Recorder, Settings};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use crate::scim::fixture::{Imitated, SOON, ScimFixture};
+use crate::scim::fixture::{Imitated, OneSecret, SOON, ScimFixture};
 use crate::scim::mock::PLAIN;
 use support::eventually;
+use support::outbound::dns::{Dns, Found};
 use support::program::run;
 
 /// A host with one account.
@@ -273,4 +274,57 @@ async fn the_sync_command_refuses_and_is_not_recommended_if_a_host_has_its_own_d
 
     world.database.execute("update postrider.channels set served_from = '{}'").await;
     scim(&["sync", "app"]).await.ok();
+}
+
+#[tokio::test]
+async fn no_request_names_an_account_that_the_hosts_directory_keeps_from_the_destination() {
+    let site = Imitated::new(PLAIN).await;
+    let stranger = Host { is_provisioned: false, ..ZOE };
+    stranger.record_change(&site.world).await;
+    stranger.deliver(&site.world).await;
+    assert_eq!((site.front.lines(), site.world.ends().await), (Vec::new(), vec!["succeeded".to_owned()]));
+}
+
+#[tokio::test]
+async fn an_account_that_release_0_11_may_have_created_is_still_searched_for() {
+    let site = Imitated::new(PLAIN).await;
+    ZOE.record_change(&site.world).await;
+    site.front.refuse_next_write();
+    ZOE.deliver(&site.world).await;
+    assert!(!site.mock.named("zoe").is_null());
+
+    // That release leaves a failed attempt behind, but neither a link nor a note.
+    let as_before = "delete from postrider_identity.scim_links; delete from postrider_identity.scim_creations;
+                     update postrider.deliveries set status = 'failed', last_error = 'expired'";
+    site.world.database.execute(as_before).await;
+    let leaver = Host { is_provisioned: false, ..ZOE };
+    leaver.record_change(&site.world).await;
+    leaver.deliver(&site.world).await;
+    assert!(site.mock.named("zoe").is_null());
+}
+
+#[tokio::test]
+async fn a_channel_over_the_hosts_directory_gets_the_services_client_also_after_a_reload() {
+    let site = Imitated::new(PLAIN).await;
+    let dns = Dns::saying(Found::at(&[])).await;
+    let mut settings = Settings::default();
+    settings.database_url = Some(site.world.database.url());
+    settings.migrate = false;
+    settings.name_server = Some(dns.address());
+    settings.networks.allow_network_for_tests_and_demos = vec!["127.0.0.1/32".parse().unwrap()];
+    let scim = |client| Scim::new(Arc::new(ZOE), client, Arc::new(OneSecret));
+    let post = Postrider::builder(settings.clone()).channel_with_client(scim).start().await.unwrap();
+
+    // The service does not trust the destination's certificate yet.
+    ZOE.record_change(&site.world).await;
+    let has_failed = "select count(last_error) > 0 from postrider.deliveries";
+    eventually(SOON, "an attempt fails", async || site.world.database.scalar(has_failed).await).await;
+
+    settings.extra_roots = Some(site.world.ca.path().into());
+    let earlier = post.subsystem();
+    post.reload(settings).await.unwrap();
+    earlier.ended().await;
+    ZOE.record_change(&site.world).await;
+    eventually(SOON, "the user is created", async || !site.mock.named("zoe").is_null()).await;
+    post.shut_down().await;
 }

@@ -1,11 +1,10 @@
 //! Single attempts at a destination that answers from a script.
 
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use postrider::Channel;
-use postrider::channels::scim::Subject;
-use postrider::channels::{Scim, ScimPayload};
+use postrider::channels::Scim;
+use postrider::channels::scim::{ScimPayload, Subject};
 use postrider::identity::{AccountId, DestinationId};
 use postrider_actors::{ClaimToken, Delivery, DeliveryId, Lease, Outcome};
 use serde_json::{Value, json};
@@ -120,9 +119,7 @@ pub fn lease_about(destination: DestinationId, subject: Subject) -> Lease {
         payload: serde_json::to_string(&ScimPayload { subject }).unwrap(),
         traceparent: None,
     };
-    let token = ClaimToken::generate();
-    let (age, waited) = (Duration::ZERO, Duration::ZERO);
-    Lease { delivery, token, attempt: 1, attempt_since_retry: 1, age, waited }
+    Lease::new(delivery, ClaimToken::generate())
 }
 
 /// A search result with one resource.

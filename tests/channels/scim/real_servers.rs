@@ -4,6 +4,7 @@
 use serde_json::json;
 
 use crate::scim::fixture::ScimServerFixture;
+use crate::scim::front::Behind;
 use crate::scim::server::{ScimServer, Store};
 
 /// Bob is there before Ada, and no step may change him.
@@ -270,4 +271,46 @@ async fn each_step_of_a_persons_life_reaches_the_stores_of_five_real_servers() {
 
     let wrong = rows.iter().flat_map(|row| &row.cells).filter(|cell| !cell.faults.is_empty()).count();
     assert_eq!(wrong, 0, "the table above names the wrong steps");
+}
+
+/// The host's transaction, and then the stores of Crew's destination and of Staff's.
+const TWO_TENANTS: [(&str, [&str; 2]); 5] = [
+    (
+        "select postrider.put_account('ada', 'ada', 'ada@a.example', 'Ada', 'Byron'), postrider.put_member('crew', 'ada');
+         select postrider.put_account('bob', 'bob', 'bob@a.example', 'Bob', 'Stone'), postrider.put_member('staff', 'bob')",
+        ["Ada active; Crew has Ada; nobody", "Bob active; nobody; Staff has Bob"],
+    ),
+    (
+        "select postrider.remove_member('crew', 'ada'), postrider.put_member('staff', 'ada')",
+        ["Ada disabled; Crew has nobody; nobody", "Ada active, Bob active; nobody; Staff has Ada, Bob"],
+    ),
+    (
+        "select postrider.put_account('ada', 'ada', 'ada@a.example', 'Augusta', 'King')",
+        ["Ada disabled; Crew has nobody; nobody", "Augusta active, Bob active; nobody; Staff has Augusta, Bob"],
+    ),
+    (
+        "select postrider.put_member('crew', 'ada'), postrider.remove_member('staff', 'ada')",
+        ["Augusta active; Crew has Augusta; nobody", "Augusta disabled, Bob active; nobody; Staff has Bob"],
+    ),
+    ("select postrider.remove_account('ada')", ["nobody; Crew has nobody; nobody", "Bob active; nobody; Staff has Bob"]),
+];
+
+#[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
+async fn two_tenants_at_real_servers_each_get_only_their_own_people() {
+    let crew = ScimServerFixture::with(ScimServer::scimmy()).await;
+    let world = &crew.world;
+    let staff_server = ScimServer::start(None);
+    let staff_front = world.front(Behind::Server(staff_server.port)).await;
+    let staff = world.destination("staff", &staff_front.url()).await;
+
+    world.database.execute("select postrider.put_group('crew', 'Crew'), postrider.put_group('staff', 'Staff')").await;
+    world.assign(crew.destination, &["crew"]).await;
+    world.assign(staff, &["staff"]).await;
+    for (change, expected) in TWO_TENANTS {
+        world.database.execute(change).await;
+        world.deliver().await;
+        assert_eq!([access(&crew.server.store().await), access(&staff_server.store().await)], expected, "{change}");
+    }
+    assert!(!crew.front.transcript().to_lowercase().contains("bob"));
 }

@@ -2,7 +2,8 @@
 
 use std::sync::{Arc, Mutex};
 
-use postrider::channels::scim::{ChangeMethod, set_change_method};
+use postrider::channels::scim::ChangeMethod;
+use postrider::internal::set_change_method;
 
 use crate::scim::fixture::Imitated;
 use crate::scim::front::{Behind, Request};

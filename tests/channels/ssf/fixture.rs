@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine;
-use postrider::channels::mail::links::{LinkKey, LinkKeys};
+use postrider::channels::mail::links::LinkKeys;
 use postrider::channels::ssf::{EventType, RiscEvent, StreamStatus, SubjectClaim, SubjectFormat};
 use postrider::channels::{SsfPoll, SsfPush};
 use postrider::identity::directory::{StreamDelivery, StreamDirectory};
@@ -13,6 +13,7 @@ use postrider::identity::{
     AccountId, NewStream, ReferenceDirectory, RevokedBy, SessionId, Sessions, StreamId, StreamOptions, add_stream,
     add_stream_with, create_account, create_session, revoke_sessions, set_stream_status,
 };
+use postrider::keys::link_key::LinkKey;
 use postrider::keys::secrets::LocalSecrets;
 use postrider::keys::signing::{SigningAlgorithm, SigningKey, SigningKeys};
 use postrider::outbound::HttpsClient;

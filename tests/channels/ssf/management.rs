@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use postrider::channels::mail::links::LinkKey;
 use postrider::channels::ssf::management::{AccessToken, AccessTokens, Management, TokenError, router};
 use postrider::channels::ssf::{Poll, StreamKey};
 use postrider::identity::ReferenceDirectory;
+use postrider::keys::link_key::LinkKey;
 use sqlx::postgres::PgPoolOptions;
 use tokio::net::TcpListener;
 

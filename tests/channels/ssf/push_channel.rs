@@ -10,6 +10,7 @@ use postrider::identity::{
     disable_account, enable_account, notify, request_recovery, request_stream_verification, set_subject_claim,
 };
 use serde_json::json;
+use support::sql::intercept_reads;
 
 use crate::ssf::fixture::{ISSUER, SsfFixture, bodies, claims, joserfc, link_keys, push};
 
@@ -263,4 +264,22 @@ async fn a_risc_event_has_the_claims_of_the_specification_unless_its_stream_asks
     assert_eq!(second.get("sub_id"), None);
     let subject = json!({ "format": "iss_sub", "iss": ISSUER, "sub": account.to_string() });
     assert_eq!(second["events"], json!({ format!("{RISC}account-enabled"): { "subject": subject } }));
+}
+
+#[tokio::test]
+async fn the_attempts_of_a_stream_share_their_reads() {
+    const EVENTS: usize = 60;
+    let world = SsfFixture::new().await;
+    let receiver = world.answering(&["202 Accepted"]).await;
+    let stream = world.pushing("rp", &receiver).await;
+    let record =
+        format!("select postrider.tell_streams('session-revoked', 'u' || n) from generate_series(1, {EVENTS}) n");
+    world.database.execute(&record).await;
+    world.database.execute(&intercept_reads("postrider_identity.event_streams", "audience", "null")).await;
+
+    let _subsystem = world.start().await;
+    world.come_to(stream, &[("succeeded", None); EVENTS]).await;
+    let reads =
+        world.database.scalar::<i64>("select case when is_called then last_value else 0 end from public.reads").await;
+    assert!((1..EVENTS as i64).contains(&reads), "{reads} reads");
 }

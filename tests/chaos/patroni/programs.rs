@@ -1,4 +1,4 @@
-//! Starts the programs that `scripts/install-patroni.sh` installs.
+//! Starts the programs that `scripts/install/patroni.sh` installs.
 
 use std::fs::File;
 use std::os::unix::fs::{MetadataExt, chown};
@@ -17,7 +17,7 @@ pub const HAPROXY: &str = "debian/usr/sbin/haproxy";
 fn installed(path: &str) -> PathBuf {
     support::peer::needed();
     let path = support::repository("target/patroni").join(path);
-    assert!(path.exists(), "{} is missing: run scripts/install-patroni.sh", path.display());
+    assert!(path.exists(), "{} is missing: run scripts/install/patroni.sh", path.display());
     path
 }
 

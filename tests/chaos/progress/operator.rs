@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use postrider::channels::logout::Clients;
 use postrider::channels::ssf::Streams;
-use postrider::channels::webhook::{EndpointId, Endpoints, replay_accepted, rotate_secret};
+use postrider::channels::webhook::{self, EndpointId, Endpoints, replay_accepted, rotate_endpoint_secret};
 use postrider::queue::{self, Operator, Period};
 use postrider::receivers::{self, ReceiverKind};
 use postrider_actors::{ChannelName, ChildId, SenderIndex};
@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 use super::fixture::{Fallible, ProgressFixture};
 use super::plan::{Act, Kind};
-use super::replicas::BACKOFF;
+use super::replicas::{BACKOFF, webhook_key};
 
 /// The manual promises that deliveries go out "within seconds" of a release.
 const UNTIL_RELEASE_IS_SEEN: Duration = Duration::from_secs(2);
@@ -95,8 +95,11 @@ async fn replay(world: &ProgressFixture, receiver: usize) -> Fallible<()> {
 }
 
 async fn rotate(world: &ProgressFixture, receiver: usize) -> Fallible<()> {
-    if let Some(generation) = rotate_secret(&mut *world.pool.acquire().await?, endpoint(world, receiver)).await? {
-        world.receivers[receiver].generation.set(generation);
+    let connection = &mut *world.pool.acquire().await?;
+    let id = endpoint(world, receiver);
+    rotate_endpoint_secret(connection, &webhook_key(false), id, &operator()).await?;
+    if let Some(rotated) = webhook::endpoint(connection, id).await? {
+        world.receivers[receiver].generation.set(rotated.generation);
     }
     Ok(())
 }

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use postrider::channels::mail::content::{Letterhead, Renderer};
-use postrider::channels::mail::links::{LinkKey, LinkKeys, Links, Pages};
+use postrider::channels::mail::links::{LinkKeys, Links, Pages};
 use postrider::channels::mail::smtp::{Relay, Smtp, SmtpConfig};
 use postrider::channels::mail::{EmailAddress, Mailbox, Mailer};
 use postrider::channels::webhook::WebhookKey;
 use postrider::channels::{Announcement, BackchannelLogout, Email, SsfPush, Webhook};
 use postrider::identity::ReferenceDirectory;
+use postrider::keys::link_key::LinkKey;
 use postrider::keys::secrets::LocalSecrets;
 use postrider::keys::signing::SigningKeys;
 use postrider::outbound::{AddressPolicy, HttpsClient, HttpsConfig};

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use postrider::channels::{built_in, how_to_send, how_to_serve, receivers_of};
+use postrider::channels::built_in;
+use postrider::internal::diagnosis::how_to_serve;
+use postrider::internal::receivers_of;
 
 #[tokio::test]
 async fn sql_has_the_channels_and_maximum_ages_of_rust() {
@@ -37,8 +39,8 @@ async fn the_advice_for_an_unserved_channel_fits_the_reason() {
              values ('0badc0de', '0.1.0', jsonb_build_object('email', '{state}'::jsonb), now(), now() + interval '1 hour')"
         );
         database.execute(&replica).await;
-        let why = postrider::queue::replicas(&mut connection).await.unwrap().why_unserved("email").unwrap();
-        let given = how_to_send("email", &why);
-        assert!(given.contains(advice), "{why}: {given}");
+        let why = postrider::queue::replicas(&mut connection).await.unwrap().unserved("email").unwrap();
+        let given = why.next_step("email");
+        assert!(given.contains(advice), "{why:?}: {given}");
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use postrider::local::postgres::Binaries;
 use postrider::queue::{self, PgQueue, audit};
-use postrider_actors::{AuditPolicy, ChannelPolicy, Lease, Queue, Search, Verdict};
+use postrider_actors::{AuditPolicy, ChannelPolicy, Lease, Queue, RecordOptions, Search, Verdict};
 use sqlx::{AssertSqlSafe, PgConnection};
 
 use crate::identity::accounts::RECEIVERS;
@@ -90,9 +90,9 @@ async fn nothing_of_a_person_is_left_once_the_messages_that_end_her_access_are_s
             for channel in ["backchannel_logout", "ssf_push", "scim"] {
                 let ended: Vec<_> =
                     claim(&actors, channel).await.iter().map(|one| one.ended(Verdict::Succeeded)).collect();
-                let policy = ChannelPolicy { name: channel.parse().unwrap(), max_age: TIMEOUT * 60 };
+                let policy = ChannelPolicy::new(channel.parse().unwrap(), TIMEOUT * 60);
                 if !ended.is_empty() {
-                    actors.record(&policy, &ended).await.unwrap();
+                    actors.record(&policy, &ended, RecordOptions::default()).await.unwrap();
                 }
             }
             sqlx::query_scalar::<_, i64>(waiting).fetch_one(database.pool()).await.unwrap() == 0

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use postrider::actors::{Backoff, DeliveryId, ErrorKind};
-use postrider::channels::about;
-use postrider::channels::mail::needed_keys;
-use postrider::channels::simple::{Attempt, Outcome, SimpleMessage, judge};
+use postrider::channels::simple::{Attempt, Outcome, SimpleMessage};
+use postrider::internal::{about, needed_keys};
 use postrider::local::https::{Answer, Receiver};
 use postrider::local::postgres::Binaries;
+use postrider::outbound::judge;
 use postrider::queue::{self, Operator};
 use postrider::{ChannelPolicy, Key, Postrider, SendError, Settings};
 use serde::{Deserialize, Serialize};
@@ -23,6 +23,8 @@ use support::{TestDatabase, eventually};
 
 const PHONE: &str = "+1 555 555 0123";
 const CODE: &str = "code 493 817";
+/// The function posts a message with this token in a task of its own.
+const SPAWNED: &str = "spawned";
 const NO_CREDIT: ErrorKind = ErrorKind::new("no_credit", "the account at the provider has no credit");
 
 #[derive(Serialize, Deserialize)]
@@ -115,11 +117,13 @@ impl SimpleChannelFixture {
         let base = provider.url("/");
         let send = move |sms: Sms, attempt: Attempt| {
             let url = format!("{base}{}", sms.status);
-            async move {
+            let is_spawned = sms.token == SPAWNED;
+            let sending = async move {
                 let id = attempt.id().to_string();
                 let body = json!({ "to": sms.to, "text": sms.text });
                 judge(&attempt.post_json(&url, &[("id", &id), ("token", &sms.token)], &body).await)
-            }
+            };
+            async move { if is_spawned { tokio::spawn(sending).await.unwrap() } else { sending.await } }
         };
         let post = Postrider::builder(settings.clone()).simple_channel(send).start().await.unwrap();
         Self { database, settings, provider, post, _servers: (ca, dns) }
@@ -178,6 +182,14 @@ async fn a_sealed_message_arrives_but_is_in_no_dump_and_no_event() {
     let request = world.provider.requests().remove(0);
     assert_eq!(request.header("id").unwrap(), id.to_string());
     assert_eq!(request.header("content-type"), Some("application/json"));
+    world.post.shut_down().await;
+}
+
+#[tokio::test]
+async fn the_code_of_a_request_from_a_spawned_task_reaches_the_row() {
+    let world = SimpleChannelFixture::start(|_| {}).await;
+    let id = world.send(Sms { status: 202, token: SPAWNED.into(), ..sms() }).await;
+    world.until(id, "status = 'succeeded' and success_code = 202").await;
     world.post.shut_down().await;
 }
 

@@ -90,3 +90,54 @@ async fn an_erasure_parses_no_address_of_other_peoples_sealed_mail() {
     let parsed: i64 = parsed.fetch_one(host).await.unwrap();
     assert!(erased == (0, 100) && parsed < 10, "{erased:?}, {parsed} addresses");
 }
+
+/// The rows and index entries that `statements` read, in a transaction that is rolled back.
+async fn cost_of(host: &mut PgConnection, statements: &str) -> i64 {
+    execute(host, "begin").await;
+    let before: i64 = sqlx::query_scalar(READ).fetch_one(&mut *host).await.unwrap();
+    execute(host, statements).await;
+    let after: i64 = sqlx::query_scalar(READ).fetch_one(&mut *host).await.unwrap();
+    execute(host, "rollback").await;
+    after - before
+}
+
+#[tokio::test]
+async fn removing_or_erasing_a_person_reads_no_rows_of_other_people() {
+    const OTHERS: i64 = 600;
+    for statistics in ["select", "analyze"] {
+        let database = support::database().await;
+        let host = &mut database.connect().await;
+        execute(host, SITE).await;
+        execute(host, "select postrider.put_account('ada', 'ada', 'lovelace@rcpt.example')").await;
+        // These statistics go stale at once.
+        execute(host, statistics).await;
+        // Each of the others has a former address, ordering keys and a body.
+        let others = format!(
+            r"select postrider.put_account(n, n, n || '@old.example'), postrider.put_account(n, n, n || '@rcpt.example'),
+                     postrider.send_mail(array[n || '@rcpt.example'], sealed => '\x01'::bytea || repeat('x', 3000)::bytea)
+                from generate_series(1, {OTHERS}) i, concat('other', i) n"
+        );
+        execute(host, &others).await;
+
+        for call in ["erase('ada')", "erase(address => 'bob@rcpt.example')", "erase('nobody')", "remove_account('cy')"]
+        {
+            let cost = cost_of(host, &format!("select postrider.{call}")).await;
+            assert!(cost < OTHERS, "{statistics}, {call}: {cost}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn each_new_endpoint_of_a_held_customer_reads_only_a_few_rows() {
+    const ENDPOINTS: i64 = 300;
+    let database = support::database().await;
+    let host = &mut database.connect().await;
+    let import = format!(
+        "insert into postrider.delivery_holds (channel, owner, kind, held_by) values ('webhook', 'acme', 'operator', 'olga');
+         insert into postrider.webhook_endpoints (id, owner, url, event_types)
+         select gen_random_uuid(), 'acme', 'https://hooks.example/' || n, '{{*}}' from generate_series(1, {ENDPOINTS}) n;
+         set constraints all immediate"
+    );
+    let cost = cost_of(host, &import).await;
+    assert!(cost < 30 * ENDPOINTS, "{cost}");
+}

@@ -7,7 +7,7 @@ use postrider::host::testing;
 use postrider::queue::{self, PgQueue};
 use postrider::web::admin::{Admin, Role, Visitor, router};
 use postrider_actors::laws::channel_named;
-use postrider_actors::{AuditPolicy, Backoff, ChannelPolicy, Jitter, Queue, Retention, Search};
+use postrider_actors::{AuditPolicy, Backoff, ChannelPolicy, Jitter, Queue, RecordOptions, Retention, Search};
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{ConnectOptions, PgConnection};
 use tokio::net::TcpListener;
@@ -36,12 +36,13 @@ const CALLS: [(&str, &str); 8] = [
 ];
 
 /// `BUSY` is an endpoint with a share of the history, `QUIET` one without, and `FAILED` a delivery.
-const PAGES: [&str; 20] = [
+const PAGES: [&str; 21] = [
     "/",
     "/channels/email",
     "/channels/webhook",
     "/deliveries",
     "/deliveries/FAILED",
+    "/deliveries?account=somebody",
     "/deliveries?channel=email",
     "/deliveries?customer=customer20",
     "/deliveries?error=500",
@@ -128,7 +129,7 @@ impl Workload {
                 let answer = testing::answer(if nth == 0 { 503 } else { 200 });
                 lease.ended(backoff.verdict(answer, 1, &Jitter::from_fn(|| 0.0)))
             });
-            self.queue.record(policy, &ended.collect::<Vec<_>>()).await.unwrap();
+            self.queue.record(policy, &ended.collect::<Vec<_>>(), RecordOptions::default()).await.unwrap();
         }
     }
 

@@ -1,4 +1,4 @@
-//! A channel's policy, given by one method or by the older ones, and its effect in the subsystem.
+//! The effect of a channel's policy in the subsystem.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,108 +6,20 @@ use std::time::Duration;
 use async_trait::async_trait;
 use postrider::queue::{Effect, Reads};
 use postrider::{
-    Channel, ChannelPolicy, Channels, Limits, NewDelivery, Occurred, RecordError, Recorder, SetupError, Subsystem,
+    Channel, ChannelPolicy, Channels, NewDelivery, Occurred, RecordError, Recorder, SetupError, Subsystem,
     SubsystemConfig,
 };
 use postrider_actors::laws::{Harness, channel_named, wishes};
-use postrider_actors::{Backoff, ChannelName, EngineConfig, Jitter, Outcome, Reason, Transport};
+use postrider_actors::{Backoff, EngineConfig, Jitter, Outcome, Reason, Transport};
 use sqlx::PgConnection;
 
-use crate::queue::by_hand::{Asked, name};
+use crate::queue::by_hand::Asked;
 use crate::queue::harness::postgres;
 use crate::queue::scripted::{Script, channels, patient};
 use support::eventually;
 
 const SOON: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
-const LIMITS: Limits = Limits { owner_in_flight: std::num::NonZeroU32::new(3), ..NO_LIMITS };
-const NO_LIMITS: Limits =
-    Limits { owner_in_flight: None, owner_per_second: None, channel_per_second: None, hold_after: None };
-
-/// The rest of a channel that none of these tests sends by.
-macro_rules! channel {
-    ($channel:ident { $($policy:tt)* }) => {
-        #[async_trait]
-        impl Channel for $channel {
-            $($policy)*
-
-            async fn deliveries(&self, _: &mut PgConnection, _: &Occurred<'_>) -> Result<Vec<NewDelivery>, RecordError> {
-                Ok(Vec::new())
-            }
-
-            fn transport(&self, _: &Reads) -> Arc<dyn Transport<Effect>> {
-                Arc::new(Script::new(|_| async { Outcome::Succeeded }))
-            }
-        }
-    };
-}
-
-struct OfMethods;
-channel!(OfMethods {
-    fn name(&self) -> ChannelName {
-        name("methods")
-    }
-    fn max_age(&self) -> Duration {
-        HOUR
-    }
-});
-
-struct OfMethodsWithLimits;
-channel!(OfMethodsWithLimits {
-    fn name(&self) -> ChannelName {
-        name("methods")
-    }
-    fn max_age(&self) -> Duration {
-        HOUR
-    }
-    fn limits(&self) -> Limits {
-        LIMITS
-    }
-});
-
-struct OfPolicy;
-channel!(OfPolicy {
-    fn policy(&self) -> ChannelPolicy {
-        ChannelPolicy::named("policy").with_max_age(HOUR).with_limits(LIMITS)
-    }
-});
-
-/// As hosts wrap a channel by its methods. Empty like the channel in it, so both have one address.
-struct Wrapping(OfPolicy);
-channel!(Wrapping {
-    fn name(&self) -> ChannelName {
-        self.0.name()
-    }
-    fn max_age(&self) -> Duration {
-        self.0.max_age()
-    }
-    fn limits(&self) -> Limits {
-        self.0.limits()
-    }
-});
-
-struct OfNothing;
-channel!(OfNothing {});
-
-fn answers(channel: &dyn Channel) -> (ChannelName, Duration, Limits) {
-    let (policy, old) = (channel.policy(), (channel.name(), channel.max_age(), channel.limits()));
-    assert_eq!((policy.name().clone(), policy.max_age(), policy.limits()), old, "both ways say the same");
-    old
-}
-
-#[test]
-fn a_channel_has_one_policy_whichever_methods_it_implements() {
-    assert_eq!(answers(&OfMethods), (name("methods"), HOUR, NO_LIMITS));
-    assert_eq!(answers(&OfMethodsWithLimits), (name("methods"), HOUR, LIMITS));
-    assert_eq!(answers(&OfPolicy), (name("policy"), HOUR, LIMITS));
-    assert_eq!(answers(&Wrapping(OfPolicy)), (name("policy"), HOUR, LIMITS));
-}
-
-#[test]
-#[should_panic(expected = "a channel implements `policy`, or `name` and `max_age`")]
-fn a_channel_without_a_name_is_a_mistake_that_its_registration_shows() {
-    let _ = Channels::new(vec![Arc::new(OfNothing)]);
-}
 
 #[tokio::test]
 async fn a_channels_own_timing_that_cannot_keep_a_guarantee_is_refused_by_name() {

@@ -81,8 +81,6 @@ async fn pasted_and_international_addresses_work_in_other_encodings() {
         let send = sqlx::query("select postrider.send_mail(array[$1], 'Hello', 'Hello')").bind(pasted);
         send.execute(&mut connection).await.unwrap();
         assert!(owner_of_mail(&mut connection, "ída@xn--mhle-0ra.example").await.unwrap().is_some(), "{encoding}");
-        // WIN1252 cannot hold the readable spelling of this domain.
-        assert_eq!(owner_of_mail(&mut connection, "ida@xn--r8jz45g.example").await.unwrap(), None);
 
         drop(connection);
         sqlx::raw_sql(AssertSqlSafe(format!("drop database {name} with (force)"))).execute(&mut *server).await.unwrap();

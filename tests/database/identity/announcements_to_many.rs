@@ -18,7 +18,7 @@ fn tenth() -> u32 {
 async fn fill(world: &IdentityFixture) {
     for statement in [
         "insert into postrider_identity.accounts (id, handle, state)
-         select postrider_identity.uuid_v7(), 'a' || n, case when n % 10 = 2 then 'closed' else 'active' end
+         select postrider.new_id(), 'a' || n, case when n % 10 = 2 then 'closed' else 'active' end
            from generate_series(1, $1) n",
         "insert into postrider_identity.email_addresses (id, account_id, address, is_primary, verified_at)
          select gen_random_uuid(), a.id, a.handle || '@a.example', true, now()

@@ -12,8 +12,8 @@ use postrider::identity::{
     verify_address,
 };
 use postrider::queue::{Effect, Reads};
-use postrider::{Channel, Channels, InvalidDelivery, NewDelivery, Occurred, RecordError, Recorder};
-use postrider_actors::{ChannelName, Transport};
+use postrider::{Channel, ChannelPolicy, Channels, InvalidDelivery, NewDelivery, Occurred, RecordError, Recorder};
+use postrider_actors::Transport;
 use sqlx::{PgConnection, PgPool};
 
 use crate::identity::link_keys::token::keys;
@@ -134,12 +134,8 @@ struct Notices(Arc<Mutex<Vec<NotificationMail>>>);
 
 #[async_trait]
 impl Channel for Notices {
-    fn name(&self) -> ChannelName {
-        "email".parse().unwrap()
-    }
-
-    fn max_age(&self) -> Duration {
-        Duration::from_secs(86_400)
+    fn policy(&self) -> ChannelPolicy {
+        ChannelPolicy::named("email").with_max_age(Duration::from_secs(86_400))
     }
 
     async fn deliveries(
@@ -166,12 +162,8 @@ pub struct Announcements {
 
 #[async_trait]
 impl Channel for Announcements {
-    fn name(&self) -> ChannelName {
-        "announcement".parse().unwrap()
-    }
-
-    fn max_age(&self) -> Duration {
-        Duration::from_secs(86_400)
+    fn policy(&self) -> ChannelPolicy {
+        ChannelPolicy::named("announcement").with_max_age(Duration::from_secs(86_400))
     }
 
     async fn deliveries(&self, _: &mut PgConnection, _: &Occurred<'_>) -> Result<Vec<NewDelivery>, RecordError> {
@@ -183,7 +175,7 @@ impl Channel for Announcements {
         connection: &mut PgConnection,
         event: &Occurred<'_>,
         after: Option<uuid::Uuid>,
-    ) -> Result<Option<postrider::host::channel::Page>, RecordError> {
+    ) -> Result<Option<postrider::Page>, RecordError> {
         let Some(AnnouncementSent { announcement }) = event.of() else { return Ok(None) };
         let after = after.map(AccountId);
         let page = ReferenceDirectory.announcement_recipients(connection, *announcement, after, self.page).await?;
@@ -194,7 +186,7 @@ impl Channel for Announcements {
             about.about(announcement.to_string())
         };
         let deliveries = page.into_iter().map(delivery).collect::<Result<_, InvalidDelivery>>()?;
-        Ok(Some(postrider::host::channel::Page { deliveries, last }))
+        Ok(Some(postrider::Page { deliveries, last }))
     }
 
     fn transport(&self, _: &Reads) -> Arc<dyn Transport<Effect>> {

@@ -119,7 +119,7 @@ async fn an_inbox_holds_announcements_and_what_a_newer_release_wrote() {
     assert_eq!(entries[0].says, InboxText::Announcement { announcement, subject, text });
     assert_eq!(world.notification(entries[0].id).await, None, "announcements have a channel of their own");
 
-    let newer = "insert into postrider_identity.notifications (id, account_id, kind) values (postrider_identity.uuid_v7(), $1, 'of_a_newer_release')";
+    let newer = "insert into postrider_identity.notifications (id, account_id, kind) values (postrider.new_id(), $1, 'of_a_newer_release')";
     sqlx::query(newer).bind(account).execute(&mut connection).await.unwrap();
     let entries = inbox(&mut connection, account, None, 9).await.unwrap();
     assert!(entries.len() == 2 && entries.iter().any(|entry| entry.says == InboxText::OfANewerRelease), "{entries:?}");

@@ -1,9 +1,10 @@
 //! The functions with which services in other languages record the common messages. No process has served any channel
 //! in these tests.
 
+use postrider::channels::logout::LogoutPayload;
 use postrider::channels::mail::content::Content;
+use postrider::channels::mail::{EmailMessage, EmailPayload};
 use postrider::channels::ssf::{EventType, RiscEvent, SetPayload, SubjectFormat};
-use postrider::channels::{EmailMessage, EmailPayload, LogoutPayload};
 use postrider::identity::directory::{LogoutOptions, StreamDelivery};
 use postrider::identity::{NewClient, NewStream, StreamOptions, add_stream_with, register_client, set_logout_options};
 use postrider::keys::signing::SigningAlgorithm;

@@ -5,8 +5,6 @@ use postrider::identity::directory::Notice;
 use postrider::identity::{
     AccountId, create_session, delete_account, notify, request_recovery, send_announcement, set_announcements,
 };
-use postrider::queue;
-use postrider_actors::laws::channel_named;
 use sqlx::AssertSqlSafe;
 
 use crate::identity::fixture::IdentityFixture;
@@ -180,26 +178,6 @@ async fn a_session_that_begins_as_its_account_is_purged_is_revoked_with_it() {
     assert_eq!(world.count("postrider_identity.accounts").await, 0);
 }
 
-#[tokio::test]
-async fn deleting_what_an_owner_has_in_a_channel_spares_ordered_deliveries_other_channels_and_other_owners() {
-    let world = IdentityFixture::new().await;
-    for (channel, owner, key) in
-        [("one", "a", ""), ("one", "a", ""), ("one", "b", ""), ("two", "a", ""), ("one", "a", "key")]
-    {
-        let ordering = if key.is_empty() { "null, null" } else { "'key', 1" };
-        world.database.execute(&format!(
-                "insert into postrider.deliveries (id, event_id, channel, owner, destination, payload, ordering_key, ordinal)
-                 values (gen_random_uuid(), gen_random_uuid(), '{channel}', '{owner}', 'd', '{{}}', {ordering})"
-            ))
-            .await;
-    }
-    let mut connection = world.connect().await;
-    let one = channel_named("one").name;
-    assert_eq!(queue::delete_of_owner(&mut connection, &one, "a").await.unwrap(), 2);
-    assert_eq!(queue::delete_of_owner(&mut connection, &one, "a").await.unwrap(), 0);
-    assert_eq!(world.count("postrider.deliveries").await, 3);
-}
-
 /// The query reads only the owner's entries of an index, however many other deliveries the channel has.
 #[tokio::test]
 async fn the_announcements_of_an_account_are_found_without_walking_those_of_others() {
@@ -215,9 +193,9 @@ async fn the_announcements_of_an_account_are_found_without_walking_those_of_othe
         .await;
     world.database.execute("analyze postrider.deliveries").await;
     let mut connection = world.connect().await;
-    let announcement = channel_named("announcement").name;
     let mut transaction = sqlx::Connection::begin(&mut connection).await.unwrap();
-    assert_eq!(queue::delete_of_owner(&mut transaction, &announcement, "owner-7").await.unwrap(), 20);
+    let found = "select cardinality(postrider.deliveries_of(channels => '{announcement}', owners => '{owner-7}'))";
+    assert_eq!(sqlx::query_scalar::<_, i32>(found).fetch_one(&mut *transaction).await.unwrap(), 20);
     let read = "select pg_stat_get_xact_tuples_returned('postrider.deliveries_by_owner'::regclass)";
     let read: i64 = sqlx::query_scalar(read).fetch_one(&mut *transaction).await.unwrap();
     assert_eq!(read, 20);

@@ -15,26 +15,26 @@ use crate::identity::fixture::IdentityFixture;
 /// preferences and a delivery.
 const FILL: &str = "
     insert into postrider_identity.accounts (id, handle)
-    select postrider_identity.uuid_v7(), 'a' || n from generate_series(1, 3000) n;
+    select postrider.new_id(), 'a' || n from generate_series(1, 3000) n;
     insert into postrider_identity.email_addresses (id, account_id, address, is_primary, verified_at, verification_digest)
     select gen_random_uuid(), a.id, a.handle || '@a.example', true, now(), sha256(a.id::text::bytea)
       from postrider_identity.accounts a;
     insert into postrider_identity.email_addresses (id, account_id, address)
     select gen_random_uuid(), a.id, a.handle || '@b.example' from postrider_identity.accounts a;
     insert into postrider_identity.sessions (id, account_id)
-    select postrider_identity.uuid_v7(), a.id from postrider_identity.accounts a;
+    select postrider.new_id(), a.id from postrider_identity.accounts a;
     insert into postrider_identity.oidc_clients (id, name) select 'c' || n, 'c' from generate_series(1, 3000) n;
     insert into postrider_identity.oidc_authorization_codes (code_digest, client_id, session_id, redeemed_at)
     select sha256(s.id::text::bytea), 'c1', s.id, now() from postrider_identity.sessions s;
     insert into postrider_identity.announcements (id, subject, text, created_by)
-    select postrider_identity.uuid_v7(), 's', 't', 'root' from generate_series(1, 3000);
+    select postrider.new_id(), 's', 't', 'root' from generate_series(1, 3000);
     insert into postrider_identity.notifications (id, account_id, kind)
-    select postrider_identity.uuid_v7(), a.id, 'address_added' from postrider_identity.accounts a;
+    select postrider.new_id(), a.id, 'address_added' from postrider_identity.accounts a;
     insert into postrider_identity.notification_addressees (notification_id, address_id)
     select n.id, e.id from postrider_identity.notifications n
       join postrider_identity.email_addresses e on e.account_id = n.account_id and e.is_primary;
     insert into postrider_identity.notifications (id, account_id, kind, announcement_id)
-    select postrider_identity.uuid_v7(), a.id, 'announcement', (select an.id from postrider_identity.announcements an limit 1)
+    select postrider.new_id(), a.id, 'announcement', (select an.id from postrider_identity.announcements an limit 1)
       from postrider_identity.accounts a;
     insert into postrider_identity.recoveries (id, account_id, address_id, token_digest)
     select gen_random_uuid(), e.account_id, e.id, sha256(e.id::text::bytea)

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use postrider::channels::mail::content::{Letterhead, Renderer};
 use postrider::channels::mail::links::{Links, Pages};
-use postrider::channels::mail::{EmailAddress, Mailbox, Mailer};
+use postrider::channels::mail::{EmailAddress, EmailMessage, EmailPayload, Mailbox, Mailer};
 use postrider::channels::ssf::{AccountDisabledReason, Credential, CredentialChange, EventType, Initiator};
-use postrider::channels::{BackchannelLogout, Email, EmailMessage, EmailPayload, Scim, SsfPoll, SsfPush};
+use postrider::channels::{BackchannelLogout, Email, Scim, SsfPoll, SsfPush};
 use postrider::identity::directory::{EventStream, Notice, StreamDirectory, StreamRecipient};
 use postrider::identity::{
     AccountDisabled, AccountEnabled, AccountId, CredentialChanged, ReferenceDirectory, RevokedBy, SessionRevoked,
@@ -213,6 +213,26 @@ async fn rust_and_sql_find_the_same_address_in_what_people_type() {
     assert!(sized(45..255, 300..1700).contains(&found), "{found}");
     let (name, _) = EmailAddress::parse_with_name(r#""Ada \"L\"" <ada@rcpt.example>"#).unwrap();
     assert_eq!(name.as_deref(), Some(r#"Ada "L""#));
+}
+
+#[tokio::test]
+async fn rust_and_sql_refuse_a_text_that_is_far_too_long_for_an_address() {
+    let world = IdentityFixture::new().await;
+    let connection = &mut world.connect().await;
+    for (bytes, is_accepted) in [(8192, true), (8193, false)] {
+        let typed = format!("{:n>bytes$}", " <ada@rcpt.example>");
+        let in_sql = sqlx::query_scalar("select postrider.mail_address($1) is not null").bind(&typed);
+        let in_sql: bool = in_sql.fetch_one(&mut *connection).await.unwrap();
+        assert_eq!((EmailAddress::parse_with_name(&typed).is_ok(), in_sql), (is_accepted, is_accepted), "{bytes}");
+    }
+
+    let calls = [
+        ("put_account('ada', 'ada', repeat('n', 9000) || ' <ada@rcpt.example>')", "is not an e-mail address"),
+        ("erase(address => repeat('n', 9000) || '@rcpt.example')", "over 8192 bytes"),
+        ("erase(repeat('n', 9000))", "over 8192 bytes"),
+        ("log_out(repeat('n', 300000))", "the subject or the session has 300000 bytes"),
+    ];
+    super::messages_from_sql::refused(connection, &calls).await;
 }
 
 /// A host whose receivers know the account as `ada`, not by its id.

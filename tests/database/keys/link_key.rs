@@ -5,8 +5,9 @@ use std::io::ErrorKind;
 
 use base64::Engine;
 use base64::prelude::*;
-use postrider::channels::mail::links::{LinkKey, LinkKeyProblem as Problem, LinkKeys};
+use postrider::channels::mail::links::LinkKeys;
 use postrider::identity::AddressId;
+use postrider::keys::link_key::{LinkKey, LinkKeyProblem as Problem};
 use support::{TempDirExt, temp_dir};
 use uuid::Uuid;
 

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider::host::channel::{Channel, Channels};
 use postrider::model::delivery::{MAX_KEY_BYTES, MAX_PAYLOAD_BYTES};
 use postrider::queue::{Effect, Reads};
-use postrider::{Event, InvalidDelivery, NewDelivery, Occurred, RecordError, Recorder};
+use postrider::{
+    Channel, ChannelPolicy, Channels, Event, InvalidDelivery, NewDelivery, Occurred, RecordError, Recorder,
+};
 use postrider_actors::laws::{Harness, channel, channel_named, wishes};
 use postrider_actors::{ChannelName, ConfigError, Queue, Search, Transport};
 use serde_json::json;
@@ -31,12 +32,8 @@ struct Noting(fn(&str) -> Result<NewDelivery, InvalidDelivery>);
 
 #[async_trait]
 impl Channel for Noting {
-    fn name(&self) -> ChannelName {
-        channel_named("noting").name
-    }
-
-    fn max_age(&self) -> Duration {
-        Duration::from_secs(3600)
+    fn policy(&self) -> ChannelPolicy {
+        ChannelPolicy::named("noting").with_max_age(Duration::from_secs(3600))
     }
 
     async fn deliveries(
@@ -49,7 +46,7 @@ impl Channel for Noting {
     }
 
     fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
-        Wishing(self.name()).transport(reads)
+        Wishing(self.policy().name().clone()).transport(reads)
     }
 }
 

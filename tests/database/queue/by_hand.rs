@@ -4,9 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider::host::channel::{Channel, Channels};
 use postrider::queue::{self, DeliveryRow, Effect, Reads};
-use postrider::{Event, NewDelivery, Occurred, RecordError, Recorder};
+use postrider::{Channel, ChannelPolicy, Channels, Event, NewDelivery, Occurred, RecordError, Recorder};
 use postrider_actors::laws::channel_named;
 use postrider_actors::{
     ChannelName, DeliveryId, Lease, Queue, Reason, RecordOptions, Search, Settled, Transport, Verdict,
@@ -37,17 +36,17 @@ struct Asking(Wishing);
 
 #[async_trait]
 impl Channel for Asking {
-    fn name(&self) -> ChannelName {
-        self.0.name()
-    }
-
-    fn max_age(&self) -> Duration {
-        self.0.max_age()
+    fn policy(&self) -> ChannelPolicy {
+        self.0.policy()
     }
 
     async fn deliveries(&self, _: &mut PgConnection, event: &Occurred<'_>) -> Result<Vec<NewDelivery>, RecordError> {
         let asked = event.of::<Asked>().map(|asked| asked.0.as_slice()).unwrap_or_default();
-        Ok(asked.iter().filter(|(channel, _)| *channel == self.name()).map(|(_, delivery)| delivery.clone()).collect())
+        Ok(asked
+            .iter()
+            .filter(|(channel, _)| channel == self.policy().name())
+            .map(|(_, delivery)| delivery.clone())
+            .collect())
     }
 
     fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
@@ -100,7 +99,7 @@ impl Postgres {
 
     pub async fn end(&self, lease: &Lease, verdict: Verdict) -> Settled {
         let channel = channel_named(lease.delivery.channel.as_str());
-        self.queue.record(&channel, &[lease.ended(verdict)]).await.unwrap().settled[0]
+        self.queue.record(&channel, &[lease.ended(verdict)], RecordOptions::default()).await.unwrap().settled[0]
     }
 
     /// Claims every due delivery and records this verdict for it.

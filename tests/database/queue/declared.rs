@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use postrider::queue::{self, Why, declared};
+use postrider::internal::inspect::Counted;
+use postrider::internal::{declared, inspect};
+use postrider::queue::{self, Why};
 use postrider::{Subsystem, SubsystemConfig};
 use postrider_actors::laws::{Harness, wishes};
 use postrider_actors::{ChannelPolicy, DeliveryId, ErrorKind, Outcome, Reason, Status};
@@ -47,7 +49,7 @@ async fn an_error_that_the_channel_declared_is_explained_in_its_words() {
     assert!(matches!(&told[..], [Why::Failed(_, Some(error))] if error == IN_WORDS), "{told:?}");
 
     let filter = queue::Filter { error: Some(Reason::stored("card_declined").unwrap()), ..queue::Filter::default() };
-    assert_eq!(queue::count(connection, &filter).await.unwrap(), queue::Counted { least: 1, more: false });
+    assert_eq!(inspect::count(connection, &filter).await.unwrap(), Counted { least: 1, more: false });
     assert_eq!(declared::error_kinds(connection).await.unwrap(), ["account_closed", "card_declined"]);
 }
 
@@ -71,7 +73,7 @@ async fn tools_without_the_program_go_by_the_maximum_age_that_it_declared() {
     let postgres = postgres().await;
     attempted(&postgres, Outcome::Succeeded, Status::Succeeded).await;
     let connection = &mut postgres.connect().await;
-    let known = ["laws", "elsewhere"].map(|channel| ChannelPolicy { name: name(channel), max_age: 7 * HOUR });
+    let known = ["laws", "elsewhere"].map(|channel| ChannelPolicy::new(name(channel), 7 * HOUR));
     let policies = declared::policies(connection, &known).await.unwrap();
     let ages: Vec<_> = policies.iter().map(|policy| (policy.name.as_str(), policy.max_age)).collect();
     assert_eq!(ages, [("laws", HOUR), ("other", HOUR), ("elsewhere", 7 * HOUR)]);

@@ -4,10 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider::host::channel::{Channel, Channels};
 use postrider::host::testing;
 use postrider::queue::{self, Effect, EffectFailed, OperateError, Operator, PgQueue, Reads};
-use postrider::{Event, NewDelivery, Occurred, RecordError, Recorder};
+use postrider::{Channel, ChannelPolicy, Channels, Event, NewDelivery, Occurred, RecordError, Recorder};
 use postrider_actors::laws::{Harness, Look, Wish, channel_named};
 use postrider_actors::{Attempted, ChannelName, DeliveryId, Lease, Outcome, Transport};
 use sqlx::postgres::PgConnectOptions;
@@ -34,12 +33,8 @@ pub struct Wishing(pub ChannelName);
 
 #[async_trait]
 impl Channel for Wishing {
-    fn name(&self) -> ChannelName {
-        self.0.clone()
-    }
-
-    fn max_age(&self) -> Duration {
-        Duration::from_secs(3600)
+    fn policy(&self) -> ChannelPolicy {
+        ChannelPolicy::new(self.0.clone()).with_max_age(Duration::from_secs(3600))
     }
 
     async fn deliveries(

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use postrider::queue::{self, Cursor, Filter, Listing, PgQueue};
 use postrider_actors::laws::{Harness, channel, wishes};
-use postrider_actors::{AuditPolicy, Queue, Retention, Search, Status, Verdict};
+use postrider_actors::{AuditPolicy, Queue, RecordOptions, Retention, Search, Status, Verdict};
 use serde_json::Value;
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{ConnectOptions, PgConnection};
@@ -204,7 +204,7 @@ async fn a_recording_looks_up_each_row_by_its_key() {
         assert!(leases.iter().all(|lease| lease.delivery.ordering_key.is_some() == ordered));
         large.plans.take();
         let ended: Vec<_> = leases.iter().map(|lease| lease.ended(Verdict::Succeeded)).collect();
-        let recorded = large.queue.record(&channel(), &ended).await.unwrap();
+        let recorded = large.queue.record(&channel(), &ended, RecordOptions::default()).await.unwrap();
         assert_eq!(recorded.settled.len(), leases.len());
         assert_eq!(recorded.released, usize::from(ordered));
         let plans = large.plans.take();
@@ -338,7 +338,7 @@ async fn fetching_and_settling_for_an_owner_need_no_table_scan() {
 
     let postgres = postgres().await;
     let fill = "insert into postrider.deliveries (id, event_id, channel, owner, subject, destination, payload, status, due_at, ready_at)
-                select postrider_identity.uuid_v7(), gen_random_uuid(), 'ssf_poll', 'owner' || n % 20,
+                select postrider.new_id(), gen_random_uuid(), 'ssf_poll', 'owner' || n % 20,
                        case when n % ($1 / 5) < 20 then 'owner' || n % 20 else 'somebody' end, 'destination', '{}',
                        case when n < $1 then 'succeeded' else 'pending' end, now() + interval '1 day', now() + interval '1 day'
                   from generate_series(0, 2 * $1 - 1) n";

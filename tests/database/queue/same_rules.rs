@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use postrider::channels::webhook::WebhookEvent;
 use postrider::metadata::Metadata;
-use postrider::{InvalidDelivery, NewDelivery};
+use postrider::send::Outbox;
+use postrider::{InvalidDelivery, NewDelivery, RecordError};
 use proptest::option::weighted;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -205,7 +206,10 @@ async fn a_webhook_has_the_rows_that_a_recorder_would_write() {
         let delay = delay.min(Duration::from_secs(3599));
         let (kind, parsed) = (format!("case.{nth}"), trace.as_deref().and_then(|text| text.parse().ok()));
         if nth % 2 == 0 {
-            WebhookEvent::new("acme", &kind, &data).after(delay).within(parsed).send(connection).await.unwrap();
+            Outbox::new()
+                .send(connection, WebhookEvent::new("acme", &kind, &data).after(delay).within(parsed))
+                .await
+                .unwrap();
         } else {
             let send = sqlx::query("select postrider.send_webhook('acme', $1, $2, $3, $4)");
             send.bind(&kind).bind(&data).bind(delay).bind(&trace).execute(&mut *connection).await.unwrap();
@@ -238,6 +242,8 @@ async fn every_call_refuses_a_delay_that_reaches_its_own_maximum_age() {
     {
         let late = delivery("owner", "subject").after(minutes(delay)).with_max_age(minutes(max_age)).unwrap();
         let rust = recorder().record(connection, &Asked(vec![(name("laws"), late)])).await;
+        let is_too_long = matches!(rust, Err(RecordError::InvalidDelivery(InvalidDelivery::DelayTooLong { .. })));
+        assert_eq!(is_too_long, is_refused, "{delay} of {max_age}");
         let enqueue =
             sqlx::query("select postrider.enqueue('other', 'owner', 'there', '1', delay => $1, max_age => $2)");
         let sql = enqueue.bind(minutes(delay)).bind(minutes(max_age)).execute(&mut *connection).await;

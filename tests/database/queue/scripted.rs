@@ -6,11 +6,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider::host::channel::{Channel, Channels};
 use postrider::queue::{Effect, Reads};
-use postrider::{NewDelivery, Occurred, RecordError, Subsystem, SubsystemConfig};
+use postrider::{Channel, ChannelPolicy, Channels, NewDelivery, Occurred, RecordError, Subsystem, SubsystemConfig};
 use postrider_actors::laws::channel_named;
-use postrider_actors::{Attempted, ChannelName, DeliveryId, EngineConfig, Lease, Outcome, Transport};
+use postrider_actors::{Attempted, DeliveryId, EngineConfig, Lease, Outcome, Transport};
 use sqlx::PgConnection;
 
 use crate::queue::harness::{Postgres, Wishing};
@@ -58,12 +57,8 @@ struct Scripted {
 
 #[async_trait]
 impl Channel for Scripted {
-    fn name(&self) -> ChannelName {
-        self.wishing.name()
-    }
-
-    fn max_age(&self) -> Duration {
-        self.wishing.max_age()
+    fn policy(&self) -> ChannelPolicy {
+        self.wishing.policy()
     }
 
     async fn deliveries(

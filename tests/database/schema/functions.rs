@@ -10,7 +10,7 @@ use sqlx::{AssertSqlSafe, PgConnection};
 use crate::schema::migrations::sources;
 
 /// The revision in `src/model/functions.rs`, and the start of a digest of the functions that it stands for.
-const REVISION: (i32, &str) = (22, "c144ad4b");
+const REVISION: (i32, &str) = (25, "474c4c9a");
 
 const REPLACED: &str = "create or replace function postrider.new_id() returns uuid language sql as 'select null::uuid'";
 
@@ -68,31 +68,6 @@ async fn older_functions_are_replaced_and_keep_their_grants_and_what_depends_on_
     postrider::check_schema(connection).await.unwrap();
     assert!(!is_replaced(connection).await);
     assert_eq!(sqlx::query_scalar::<_, String>(grants).fetch_one(&mut *connection).await.unwrap(), before);
-}
-
-#[tokio::test]
-async fn a_function_that_gains_an_argument_keeps_its_grants_and_what_depends_on_it() {
-    let database = support::database().await;
-    let connection = &mut database.connect().await;
-    let older = "
-        drop function postrider.send_webhook;
-        create function postrider.send_webhook(owner text, type text, data jsonb, delay interval default '0')
-            returns bigint language sql security definer as 'select -1';
-        revoke execute on function postrider.send_webhook from public;
-        grant execute on function postrider.send_webhook to pg_monitor with grant option;
-        alter default privileges in schema postrider grant execute on functions to pg_signal_backend;
-        create view of_the_host as select postrider.send_webhook('acme', 'a', '1');
-        update postrider.compatibility set queue_functions = queue_functions - 1";
-    sqlx::raw_sql(older).execute(&mut *connection).await.unwrap();
-    let grants = "select proacl::text from pg_proc where oid = 'postrider.send_webhook'::regproc";
-    let before: String = sqlx::query_scalar(grants).fetch_one(&mut *connection).await.unwrap();
-
-    postrider::migrate(connection).await.unwrap();
-    assert_eq!(sqlx::query_scalar::<_, String>(grants).fetch_one(&mut *connection).await.unwrap(), before);
-    let calls = "select v.send_webhook, postrider.send_webhook('acme', 'a', '1'),
-                        postrider.send_webhook('acme', 'a', '1', reference => 'b')
-                   from of_the_host v";
-    assert_eq!(sqlx::query_as::<_, (i64, i64, i64)>(calls).fetch_one(connection).await.unwrap(), (0, 0, 0));
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! A release starts on the schema of the next one, in a rolling upgrade and after a rollback.
 
-use postrider::Subsystem;
+use postrider::Postrider;
 use postrider_actors::laws::channel;
 
 use crate::queue::harness::Wishing;
@@ -40,17 +40,20 @@ async fn a_host_starts_while_the_next_release_migrates() {
         .execute(&mut *next)
         .await
         .unwrap();
-    let starting = Subsystem::builder(database.pool()).channel(Wishing(channel().name)).start();
+    let (settings, _dns) = crate::service::no_channel().await;
+    let starting = Postrider::builder(settings).database_of(database.pool()).channel(Wishing(channel().name)).start();
     let started = tokio::time::timeout(std::time::Duration::from_secs(60), starting).await.unwrap();
     started.unwrap().shut_down().await;
 }
 
-/// `make rolling-upgrade` shows the same with the program of 0.3.0.
+/// A release starts if it knows the queue's `oldest_migration`.
 #[tokio::test]
-async fn release_0_3_finds_no_migration_that_it_would_refuse() {
-    let database = support::database().await;
-    let seen = "select (select max(version) from postrider.queue_migrations),
-                       (select max(version) from postrider.identity_migrations), oldest_migration <= 39
-                  from postrider.compatibility";
-    assert_eq!(sqlx::query_as::<_, (i64, i64, bool)>(seen).fetch_one(database.pool()).await.unwrap(), (39, 16, true));
+async fn the_last_release_can_start_on_todays_schema_and_the_one_before_cannot() {
+    let oldest = support::database().await.scalar::<i64>("select oldest_migration from postrider.compatibility").await;
+    for (release, can_start) in [("0.10.0", false), (support::releases::LAST, true)] {
+        let mut site = SchemaFixture::restored(release).await;
+        let known = site.texts("select max(abs(version))::text from postrider.queue_migrations").await;
+        assert_eq!(known[0].parse::<i64>().unwrap() >= oldest, can_start, "{release}");
+        site.close().await;
+    }
 }

@@ -1,4 +1,4 @@
-//! The common calls go through functions that keep their plans, and do without them on the schema of 0.10.0.
+//! The common calls go through functions that keep their plans. A schema without them needs a migration.
 
 use postrider::send::Outbox;
 use postrider::{Logout, Mail, SendError, WebhookEvent};
@@ -7,6 +7,7 @@ use support::sql::{execute, scalar};
 
 use crate::schema::fixture::{SchemaFixture, Way};
 
+const ADVICE: &str = "too old for this library: run `postrider migrate`";
 const RECEIVERS: &str = "
     insert into postrider_identity.oidc_clients (id, name, backchannel_logout_uri)
     values ('kept', 'kept', 'https://127.0.0.1');
@@ -42,14 +43,31 @@ async fn record_each_kind(site: &mut SchemaFixture) -> i64 {
 }
 
 #[tokio::test]
-async fn a_host_that_upgrades_before_its_database_records_and_keeps_its_plans_after_the_migration() {
+async fn a_host_that_upgrades_before_its_database_is_told_to_migrate_and_then_keeps_its_plans() {
     let mut site = SchemaFixture::restored("0.10.0").await;
     site.run(":owner", RECEIVERS).await;
-    assert_eq!(record_each_kind(&mut site).await, 0);
+
+    execute(&mut site.connection, "begin").await;
+    let sent = Outbox::new().send(&mut site.connection, Mail::new("Hello", "Hi").to("ada@rcpt.example")).await;
+    let Err(SendError::Refused(refusal)) = sent else { panic!("{sent:?}") };
+    assert!(refusal.to_string().contains(ADVICE) && !refusal.is_about_message(), "{refusal}");
+    execute(&mut site.connection, "select; commit").await;
 
     site.migrate(":owner", Way::Migrate).await.unwrap();
     assert_eq!(record_each_kind(&mut site).await, 4);
     site.close().await;
+}
+
+#[tokio::test]
+async fn a_host_whose_database_has_no_schema_is_told_to_migrate() {
+    let database = support::database().await;
+    let mut connection = database.connect().await;
+    execute(&mut connection, "drop schema postrider, postrider_identity cascade").await;
+
+    let sent = Outbox::new().send(&mut connection, Mail::new("Hello", "Hi").to("ada@rcpt.example")).await;
+    let Err(SendError::Database(error)) = sent else { panic!("{sent:?}") };
+    assert!(error.to_string().contains(ADVICE), "{error}");
+    assert_eq!(error.as_database_error().unwrap().code().unwrap(), "3F000");
 }
 
 #[tokio::test]

@@ -4,10 +4,10 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use postrider::Subsystem;
+use postrider::Postrider;
 use postrider::queue::{self, Filter, Listing, MigrateError, PgQueue, Relocation, SchemaError};
 use postrider_actors::laws::{channel, wishes};
-use postrider_actors::{DeliveryId, Lease, Queue, Reason, Retention, Search, Settled, Status, Verdict};
+use postrider_actors::{DeliveryId, Lease, Queue, Reason, RecordOptions, Retention, Search, Settled, Status, Verdict};
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 
 use crate::queue::harness::{Wished, Wishing, operator, postgres, recorder};
@@ -93,7 +93,7 @@ async fn every_statement(actors: &PgQueue, host: &mut PgConnection) {
         actors.claim(&channel().name, 1.try_into().unwrap(), Duration::from_secs(60), Search::All).await.unwrap()
     };
     let record = async |lease: &Lease, verdict| {
-        let recorded = actors.record(&channel(), &[lease.ended(verdict)]).await.unwrap();
+        let recorded = actors.record(&channel(), &[lease.ended(verdict)], RecordOptions::default()).await.unwrap();
         assert!(matches!(recorded.settled[0], Settled::Recorded(_)));
     };
     let mut deliveries = wishes(3, Some("key"));
@@ -141,7 +141,6 @@ async fn every_operation(host: &mut PgConnection) {
     queue::count_by_owner(host, &channel, &owners, 10).await.unwrap();
     queue::supersede(host, none).await.unwrap();
     queue::expire(host, &[(none, Reason::Expired)]).await.unwrap();
-    queue::delete_settled(host, none).await.unwrap();
     queue::set_metadata(host, none, None).await.unwrap();
     let nowhere = "nowhere".parse().unwrap();
     queue::relocate(host, (&nowhere, &channel), Relocation::default(), &operator()).await.unwrap();
@@ -219,48 +218,16 @@ fn c36_nothing_that_decides_over_a_lease_or_a_time_in_the_queue_reads_this_hosts
     assert!(readers[3].ends_with("src/outbound/reply.rs"));
 }
 
-/// Applies the second migration while a release that knows only the first one writes, and while a host's transaction is
-/// open.
-#[tokio::test]
-#[ignore = "slow: make test-long"]
-async fn the_migration_for_audits_rewrites_nothing_holds_nobody_up_and_lets_an_older_release_go_on() {
-    let database = support::empty_database().await;
-    let first = include_str!("../../../migrations/queue/0001_deliveries.sql");
-    let second = include_str!("../../../migrations/queue/0002_audit.sql");
-    sqlx::raw_sql("create schema postrider").execute(database.pool()).await.unwrap();
-    sqlx::raw_sql(first).execute(database.pool()).await.unwrap();
-    let older = "insert into postrider.delivery_releases (channel, ordering_key) values ('laws', 'key')";
-    let host = "insert into postrider.delivery_orderings values ('laws', 'key', 1, 1)
-                    on conflict (channel, ordering_key) do update set last_ordinal = 2";
-    sqlx::query(older).execute(database.pool()).await.unwrap();
-    sqlx::query(host).execute(database.pool()).await.unwrap();
-    let file = "select pg_relation_filenode('postrider.delivery_orderings')::bigint";
-    let before: i64 = sqlx::query_scalar(file).fetch_one(database.pool()).await.unwrap();
-
-    let mut open = database.pool().begin().await.unwrap();
-    sqlx::query(host).execute(&mut *open).await.unwrap();
-    let mut migrating = database.pool().begin().await.unwrap();
-    let given_up = sqlx::raw_sql(second).execute(&mut *migrating).await.unwrap_err();
-    assert_eq!(given_up.as_database_error().and_then(|error| error.code()).as_deref(), Some("55P03"));
-    migrating.rollback().await.unwrap();
-    open.commit().await.unwrap();
-
-    let mut migrating = database.pool().begin().await.unwrap();
-    sqlx::raw_sql(second).execute(&mut *migrating).await.unwrap();
-    migrating.commit().await.unwrap();
-    assert_eq!(sqlx::query_scalar::<_, i64>(file).fetch_one(database.pool()).await.unwrap(), before, "rewritten");
-    sqlx::query(older).execute(database.pool()).await.unwrap();
-    sqlx::query(host).execute(database.pool()).await.unwrap();
-}
-
 #[tokio::test]
 async fn a_host_can_leave_out_the_identity_schema_and_add_it_later() {
     let database = support::empty_database().await;
     let connection = &mut database.connect().await;
-    let builder = Subsystem::builder(database.pool()).without_identity().channel(Wishing(channel().name));
-    let subsystem = builder.start().await.unwrap();
-    subsystem.recorder().record(connection, &Wished(wishes(1, Some("key")))).await.unwrap();
-    subsystem.shut_down().await;
+    let (mut settings, _dns) = crate::service::no_channel().await;
+    settings.without_identity = true;
+    let builder = Postrider::builder(settings).database_of(database.pool()).channel(Wishing(channel().name));
+    let post = builder.start().await.unwrap();
+    post.recorder().record(connection, &Wished(wishes(1, Some("key")))).await.unwrap();
+    post.shut_down().await;
     let is_absent = "select to_regnamespace('postrider_identity') is null and to_regproc('postrider.log_out') is null";
     assert!(sqlx::query_scalar::<_, bool>(is_absent).fetch_one(&mut *connection).await.unwrap());
     assert!(!queue::has_identity_schema(connection).await.unwrap());

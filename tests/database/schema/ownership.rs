@@ -1,6 +1,7 @@
 //! Any role that may migrate leaves a database that the application can use.
 
-use postrider::queue::{check_function_privileges, check_rights};
+use postrider::internal::check_function_privileges;
+use postrider::queue::check_rights;
 use support::role::grants_of_the_manual;
 
 use crate::schema::fixture::{SchemaFixture, WAYS};

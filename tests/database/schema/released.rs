@@ -5,11 +5,13 @@ use support::releases::{self, LAST};
 use crate::schema::fixture::{SchemaFixture, Way};
 
 /// `doctor` prints a grant with the types of any function that a role may not call, so all but triggers are released.
+/// The four that are left out had no caller, and the manual did not show them.
 const FUNCTIONS: &str = "
     select format('%s(%s) returns %s', oid::regproc, pg_get_function_arguments(oid), pg_get_function_result(oid)),
            oid::regprocedure::text
       from pg_proc
-     where pronamespace::regnamespace::text like 'postrider%' and prorettype <> 'trigger'::regtype";
+     where pronamespace::regnamespace::text like 'postrider%' and prorettype <> 'trigger'::regtype
+       and proname not in ('new_id_in_plpgsql', 'send_mail_with_17_arguments', 'send_webhook_with_5_arguments', 'uuid_v7')";
 
 /// These defaults were changed on purpose. `put_account` keeps an omitted value, which 0.11.0 reset.
 const NEW_DEFAULTS: [(&str, &str); 2] = [

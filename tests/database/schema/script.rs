@@ -4,7 +4,6 @@ use std::process::Command;
 
 use postrider::local::postgres::Binaries;
 use postrider::queue::migration_sql;
-use sqlx::migrate::Migrate;
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 
 use support::TestDatabase;
@@ -106,18 +105,15 @@ async fn the_printed_sql_upgrades_each_release_as_migrate_does_and_no_role_gains
 }
 
 #[tokio::test]
-async fn the_printed_sql_takes_the_locks_of_migrate_and_refuses_what_migrate_refuses() {
+async fn the_printed_sql_takes_the_lock_of_migrate_and_refuses_what_migrate_refuses() {
     let database = support::database().await;
     let connection = &mut database.connect().await;
     let held = "select (classid::bigint << 32) | objid::bigint from pg_locks
                  where locktype = 'advisory' and pid = pg_backend_pid() order by 1";
-    connection.lock().await.unwrap();
-    let of_sqlx: i64 = sqlx::query_scalar(held).fetch_one(&mut *connection).await.unwrap();
-    connection.unlock().await.unwrap();
     let mut transaction = connection.begin().await.unwrap();
     sqlx::raw_sql(AssertSqlSafe(migration_sql(true))).execute(&mut *transaction).await.unwrap();
     let held: Vec<i64> = sqlx::query_scalar(held).fetch_all(&mut *transaction).await.unwrap();
-    assert_eq!(held, [of_sqlx, i64::from_be_bytes(*b"postride")]);
+    assert_eq!(held, [i64::from_be_bytes(*b"postride")]);
     transaction.rollback().await.unwrap();
 
     for (change, words) in [

@@ -1,7 +1,6 @@
 //! Messages from `send` and from events arrive.
 
 use axum::http::StatusCode;
-use postrider::channels::webhook::{NewEndpoint, add_endpoint};
 use postrider::identity::directory::{Directory, SessionClient};
 use postrider::identity::{AccountId, RevokedBy, SessionId, SessionRevoked};
 use postrider::keys::signing::SigningAlgorithm;
@@ -15,7 +14,7 @@ use uuid::Uuid;
 
 use super::{no_channel, secret, sign, with_own_channel};
 use crate::queue::harness::Wished;
-use support::outbound::{Ca, loopback};
+use support::outbound::Ca;
 use support::program::TIMEOUT;
 use support::{TestDatabase, eventually};
 
@@ -50,10 +49,7 @@ async fn a_sealed_mail_a_webhook_and_a_logout_arrive_beside_a_refused_mail() {
     let post = Postrider::builder(settings).start().await.unwrap();
 
     let mut transaction = database.pool().begin().await.unwrap();
-    let (url, event_types) = (&receiver.url("/hooks"), &["*".to_owned()]);
-    let endpoint =
-        NewEndpoint { owner: "acme", url, event_types, description: "", is_ordered: false, per_second: None };
-    add_endpoint(&mut transaction, &endpoint, &loopback()).await.unwrap();
+    support::receivers::add_endpoint(&mut transaction, "acme", &receiver.url("/hooks"), false).await;
     let mail = || Mail::new("Your code", "It is 493 817.");
     assert!(matches!(post.send(&mut transaction, mail().to("ada@rcpt,example")).await, Err(SendError::Refused(_))));
     post.send(&mut transaction, mail().to("ada@rcpt.example")).await.unwrap();

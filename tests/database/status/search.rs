@@ -1,8 +1,9 @@
 //! The box finds a delivery by each value that is stored with it, and by any two of them.
 
-use postrider::channels::webhook::{EndpointId, remove_endpoint};
+use postrider::channels::webhook::Endpoints;
+use postrider::internal::inspect::ShortId;
 use postrider::internal::search::{Criteria, Criterion, Interpretation, interpret};
-use postrider::queue::ShortId;
+use postrider::queue::{Filter, Period};
 use sqlx::{Connection, PgConnection};
 use support::{SeededRng, sized};
 use uuid::Uuid;
@@ -48,7 +49,7 @@ async fn stored(connection: &mut PgConnection, rng: &mut SeededRng) -> Vec<(Uuid
         // One customer in three keeps its endpoint, one removes it, and one replaces it.
         let fate = (nth + shift) % 3;
         if fate > 0 {
-            assert!(remove_endpoint(connection, EndpointId(endpoint)).await.unwrap());
+            support::receivers::remove(&Endpoints, connection, endpoint).await;
         }
         if fate > 1 {
             add_endpoint(connection, customer, "https://new.example/in", "").await;
@@ -134,7 +135,7 @@ async fn both_values_of_a_pair_narrow_the_search_and_other_meanings_are_offered(
     {
         let endpoint = add_endpoint(connection, customer, "https://bolt.example/", "").await;
         ids.push(send_webhook(connection, customer, "order.paid", reference).await);
-        remove_endpoint(connection, EndpointId(endpoint)).await.unwrap();
+        support::receivers::remove(&Endpoints, connection, endpoint).await;
     }
     assert_eq!(typed(connection, "8 bolt works").await.1, [ids[3]]);
     assert_eq!(typed(connection, "Bolt Works 9").await.1, Vec::<Uuid>::new());
@@ -182,4 +183,60 @@ async fn a_text_of_many_words_reads_the_endpoints_no_more_often_than_one_word() 
         scans.push(sqlx::query_scalar::<_, i64>(read).fetch_one(&mut *connection).await.unwrap());
     }
     assert!(scans[1] > scans[0] && scans[2] - scans[1] == scans[1] - scans[0], "{scans:?}");
+}
+
+/// Five deliveries about `Ada`, one for each place where such a delivery can be, behind 12,000 newer ones about others.
+/// Her webhook is of an endpoint that no longer exists.
+const SUBJECTS: &str = r#"
+    insert into postrider.deliveries (id, event_id, channel, owner, subject, destination, payload, status, created_at, status_since)
+    select (lpad(to_hex((date_part('epoch', at) * 1000)::bigint), 12, '0') || '70008000000000000000')::uuid,
+           gen_random_uuid(), channel, owner, subject, 'd', payload::jsonb, 'succeeded', at, at
+      from (values (12001, 'backchannel_logout', 'shop', 'Ada', '{}'),
+                   (12002, 'email', 'somebody', 'Ada', '{}'),
+                   (12003, 'email', 'Ada', 'Ada', '{}'),
+                   (12004, 'email', 'somebody', 'Ada', '{"message": {"recipients": ["a@a.example", "b@a.example"]}}'),
+                   (12005, 'webhook', 'gone', 'Ada', '{}'),
+                   (12006, 'email', 'Ada', 'ada', '{}')
+            union all
+            select n, (array['backchannel_logout', 'email'])[n % 2 + 1], 'other', 'other ' || n, '{}'
+              from generate_series(1, 12000) n) as d (n, channel, owner, subject, payload)
+     cross join lateral (select now() - n * interval '1 second') as t (at);
+    analyze postrider.deliveries"#;
+
+fn about_ada(channel: Option<&str>) -> Criteria {
+    let filter = Filter { subject: Some("Ada".into()), ..Filter::default() };
+    Criteria::new(filter, Period::default()).with([(Criterion::Channel, channel)])
+}
+
+#[tokio::test]
+async fn a_search_by_subject_reads_only_its_matches_outside_webhooks() {
+    let database = support::prepared_database(&[SUBJECTS]).await;
+    let connection = &mut database.connect().await;
+    let connection = &mut *connection.begin().await.unwrap();
+    for (channel, count) in [("backchannel_logout", 1), ("email", 3)] {
+        let search = about_ada(Some(channel)).build_search(connection).await.unwrap();
+        let page = search.page(connection, None, 100).await.unwrap();
+        assert_eq!((page.rows.len(), page.next), (count, None), "{channel}");
+    }
+
+    let read = "select sum(pg_stat_get_xact_tuples_returned(c.oid))::bigint from pg_class c
+                 where c.oid = 'postrider.deliveries'::regclass
+                    or c.oid in (select indexrelid from pg_index where indrelid = 'postrider.deliveries'::regclass)";
+    let read: i64 = sqlx::query_scalar(read).fetch_one(connection).await.unwrap();
+    assert!((1..200).contains(&read), "{read} entries");
+}
+
+#[tokio::test]
+async fn a_search_by_subject_that_stops_early_lacks_only_webhooks_and_finds_them_if_it_goes_on() {
+    let database = support::prepared_database(&[SUBJECTS]).await;
+    let connection = &mut database.connect().await;
+    let search = about_ada(None).build_search(connection).await.unwrap();
+
+    let first = search.first(connection, 100).await.unwrap();
+    let channels = Vec::from_iter(first.rows.iter().map(|row| row.channel.as_str()));
+    assert_eq!(channels, ["backchannel_logout", "email", "email", "email"]);
+    assert!(first.back_to.is_some());
+
+    let whole = search.for_up_to(std::time::Duration::MAX).first(connection, 100).await.unwrap();
+    assert_eq!((whole.rows.len(), whole.back_to), (5, None));
 }

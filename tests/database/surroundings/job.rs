@@ -5,9 +5,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider::host::channel::{Channel, Channels};
 use postrider::queue::{self, Effect, Operator, Reads};
-use postrider::{Event, NewDelivery, Occurred, RecordError, Subsystem, SubsystemConfig};
+use postrider::{Channel, Channels, Event, NewDelivery, Occurred, RecordError, Subsystem, SubsystemConfig};
 use postrider_actors::{
     Attempted, AuditPolicy, ChannelName, ChannelPolicy, DeliveryId, Lease, Outcome, Reason, Transport,
 };
@@ -68,12 +67,8 @@ impl Letters {
 
 #[async_trait]
 impl Channel for Letters {
-    fn name(&self) -> ChannelName {
-        channel_name()
-    }
-
-    fn max_age(&self) -> Duration {
-        24 * HOUR
+    fn policy(&self) -> postrider::ChannelPolicy {
+        postrider::ChannelPolicy::new(channel_name()).with_max_age(24 * HOUR)
     }
 
     async fn deliveries(&self, _: &mut PgConnection, event: &Occurred<'_>) -> Result<Vec<NewDelivery>, RecordError> {
@@ -184,7 +179,7 @@ pub async fn work(options: PgConnectOptions) {
 }
 
 pub async fn assert_audited(host: &mut PgConnection) {
-    let channels = vec![ChannelPolicy { name: channel_name(), max_age: 24 * HOUR }];
+    let channels = vec![ChannelPolicy::new(channel_name(), 24 * HOUR)];
     let rows = NonZeroU32::new(1000).unwrap();
     let policy = AuditPolicy { channels, older_than: Duration::from_secs(60), rows };
     let audit = queue::audit::audit(host, &policy, TIMEOUT).await.unwrap();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use postrider::local::postgres::{Binaries, Options, PrivatePostgres};
 use postrider::queue::{self, PgQueue, audit};
 use postrider_actors::laws::channel;
-use postrider_actors::{AuditPolicy, Queue, Search, Verdict};
+use postrider_actors::{AuditPolicy, Queue, RecordOptions, Search, Verdict};
 use sqlx::{AssertSqlSafe, ConnectOptions, PgConnection};
 
 use crate::surroundings::job::TIMEOUT;
@@ -65,6 +65,6 @@ async fn a_key_with_a_bulk_import_goes_on_in_order_after_the_move() {
         let leases =
             queue.claim(&channel().name, 9.try_into().unwrap(), Duration::from_secs(60), Search::All).await.unwrap();
         assert_eq!(Vec::from_iter(leases.iter().map(|lease| &lease.delivery.destination)), [&number.to_string()]);
-        queue.record(&channel(), &[leases[0].ended(Verdict::Succeeded)]).await.unwrap();
+        queue.record(&channel(), &[leases[0].ended(Verdict::Succeeded)], RecordOptions::default()).await.unwrap();
     }
 }

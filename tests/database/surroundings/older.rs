@@ -1,9 +1,12 @@
-//! Databases of older releases, and older releases that migrate at the same moment.
+//! Databases of older releases, with rows that their dumps lack.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use postrider::queue::PgQueue;
+use postrider_actors::{Queue, Search};
+use sqlx::PgConnection;
 use sqlx::migrate::{MigrateError, Migrator};
-use sqlx::{Connection, PgConnection};
 
 use crate::surroundings::job::{greetings, work};
 
@@ -12,7 +15,7 @@ static IDENTITY: Migrator = sqlx::migrate!("migrations/identity");
 /// The newest migrations of release 0.1.0.
 pub const OLDER: (i64, i64) = (10, 5);
 
-/// Migrates as release 0.1.0 does, under the lock that sqlx uses for every migration.
+/// Applies the migrations up to these numbers, as release 0.1.0 did.
 pub async fn migrate_as_older_release(
     connection: &mut PgConnection,
     (queue, identity): (i64, i64),
@@ -87,29 +90,42 @@ async fn a_run_and_the_holds_of_release_0_2_0_are_carried_over() {
                      from postrider.deliveries d, postrider.delivery_orderings o";
     let carried: (bool, i64, i64, String) = sqlx::query_as(carried).fetch_one(&mut *connection).await.unwrap();
     assert_eq!(carried, (true, 1, 0, "operator false, customer false, automatic false, automatic true".to_owned()));
-    assert!(sqlx::query(guard).execute(connection).await.is_err(), "a replica that still runs begins no run");
 }
 
-/// If the newer release comes first, the older one finds a migration that it does not know, and stops.
 #[tokio::test]
-async fn an_older_release_may_migrate_at_the_same_moment() {
+async fn a_scim_destination_that_release_0_1_0_paused_is_held() {
     let database = support::empty_database().await;
-    let replicas = (0..8).map(|nth| {
-        let options = database.options();
-        tokio::spawn(async move {
-            let mut connection = PgConnection::connect_with(&options).await.unwrap();
-            match nth % 2 {
-                0 => postrider::migrate(&mut connection).await.unwrap(),
-                _ => match migrate_as_older_release(&mut connection, OLDER).await {
-                    Ok(()) | Err(MigrateError::VersionMissing(_)) => {}
-                    Err(error) => panic!("{error:?}"),
-                },
-            }
-            connection.close().await.unwrap();
-        })
-    });
-    for replica in replicas.collect::<Vec<_>>() {
-        tokio::time::timeout(Duration::from_secs(60), replica).await.expect("no migration waits for ever").unwrap();
-    }
-    postrider::check_schema(&mut database.connect().await).await.unwrap();
+    let connection = &mut database.connect().await;
+    migrate_as_older_release(connection, OLDER).await.unwrap();
+    let paused = "insert into postrider_identity.scim_destinations (id, name, base_url, secret, status)
+                  values (gen_random_uuid(), 'crm', 'https://127.0.0.1/scim', 'file:crm', 'paused')";
+    database.execute(paused).await;
+
+    postrider::migrate(connection).await.unwrap();
+    let held = "select concat_ws(' ', h.channel, d.name, h.kind)
+                  from postrider.delivery_holds h join postrider_identity.scim_destinations d on d.id::text = h.owner";
+    assert_eq!(database.scalar::<String>(held).await, "scim crm operator");
+}
+
+#[tokio::test]
+async fn deliveries_that_release_0_1_0_parked_are_claimed_without_a_cleanup() {
+    let database = support::empty_database().await;
+    let connection = &mut database.connect().await;
+    migrate_as_older_release(connection, OLDER).await.unwrap();
+    // The second delivery of the key was never parked, and must go on waiting.
+    let parked = "
+        insert into postrider.delivery_orderings (channel, ordering_key, last_ordinal, unfinished) values ('laws', 'key', 2, 2);
+        insert into postrider.deliveries
+               (id, event_id, channel, owner, destination, payload, ordering_key, ordinal, claimable, parked)
+        select gen_random_uuid(), gen_random_uuid(), 'laws', 'owner', d.name, '{}', d.key, d.ordinal, false, d.parked
+          from (values ('alone', null, null, true), ('first', 'key', 1, true), ('second', 'key', 2, false))
+               as d (name, key, ordinal, parked)";
+    sqlx::raw_sql(parked).execute(&mut *connection).await.unwrap();
+
+    postrider::migrate(connection).await.unwrap();
+    let queue = PgQueue::new(database.pool().clone());
+    let slots = 10.try_into().unwrap();
+    let claimed = queue.claim(&"laws".parse().unwrap(), slots, Duration::from_secs(60), Search::All).await.unwrap();
+    let claimed = BTreeSet::from_iter(claimed.iter().map(|lease| lease.delivery.destination.as_str()));
+    assert_eq!(claimed, ["alone", "first"].into());
 }

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use postrider::channels::Announcement;
 use postrider::identity::{AnnouncementDraft, ReferenceDirectory, draft_announcement, send_announcement};
+use postrider::internal::check_function_privileges;
 use postrider::local::postgres::Binaries;
-use postrider::queue::{Operator, check_function_privileges, release_restored};
+use postrider::queue::{Operator, release_restored};
 use postrider::{Channels, Recorder};
 use sqlx::Connection;
 use tokio::process::Command;

@@ -4,6 +4,7 @@ use postrider::identity::{
     AnnouncementDraft, ReferenceDirectory, RevokedBy, Sessions, create_account, create_session, draft_announcement,
     preview_announcement, revoke_sessions, send_announcement,
 };
+use postrider::internal::inspect;
 use postrider::queue::{self, Filter, Listing, Operator, Relocation};
 use postrider::{Recorder, channels::Announcement};
 use postrider_actors::Status;
@@ -78,8 +79,8 @@ async fn functions_of_the_same_names_capture_no_call_on_a_hosts_connection() {
     assert_eq!(queue::list(host, &listing).await.unwrap().len(), 10);
     let filter = Filter { owner: Some("owner".into()), ..Filter::default() };
     assert_eq!(queue::search(host, &filter, 10).await.unwrap().rows.len(), 10);
-    queue::count(host, &filter).await.unwrap();
-    queue::overview(host, &["letters".to_owned()]).await.unwrap();
+    inspect::count(host, &filter).await.unwrap();
+    inspect::overview(host, &["letters".to_owned()]).await.unwrap();
     queue::explain(host, ids[0], &[]).await.unwrap();
     let selected = queue::select(host, &filter, &Status::ALL, 10).await.unwrap();
     assert_eq!(queue::cancel_all(host, &selected.ids, selected.at, &by).await.unwrap().done.len(), 10);
@@ -92,8 +93,6 @@ async fn functions_of_the_same_names_capture_no_call_on_a_hosts_connection() {
     let owners = queue::owners(host, &channel, None, 10).await.unwrap();
     queue::count_by_owner(host, &channel, &owners, 10).await.unwrap();
     queue::supersede(host, ids[0]).await.unwrap();
-    queue::delete_settled(host, ids[0]).await.unwrap();
-    queue::key_state(host, &channel, "key").await.unwrap();
     let other = "other".parse().unwrap();
     queue::relocate(host, (&channel, &other), Relocation::default(), &by).await.unwrap();
 

@@ -19,7 +19,7 @@ PATIENCE = 60
 class Browser:
     def __init__(self, folder):
         program = shutil.which("chromium") or shutil.which("google-chrome")
-        assert program, "Chromium is missing: run scripts/install-test-peers.sh"
+        assert program, "Chromium is missing: run scripts/install/test-peers.sh"
         switches = ["--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run"]
         switches += ["--disable-background-networking", "--disable-component-update", "--disable-sync"]
         switches += [

@@ -8,7 +8,8 @@ use support::program::{TIMEOUT, run};
 use support::{TempDirExt, eventually, temp_dir};
 
 /// Every field of a destination, as documented in docs/cli.md. Fields may be added; none goes and none changes.
-const FIELDS: [&str; 16] = [
+const FIELDS: [&str; 17] = [
+    "groups",
     "held_by",
     "held_since",
     "hold_kind",
@@ -32,7 +33,7 @@ async fn a_destination_is_added_brought_up_to_date_paused_and_removed() {
     let (scratch, database) = (temp_dir(), support::granted_database().await);
     let url = database.url();
     let scim = async |arguments: &[&str]| run(&[&["scim"], arguments, &["--database-url", &url]].concat()).await;
-    let listed = async || scim(&["destinations", "list", "--json"]).await.json();
+    let listed = async || scim(&["list", "--json"]).await.json();
     assert_eq!(listed().await, json!([]));
     postrider::identity::create_account(&mut database.connect().await, "ada").await.unwrap();
 
@@ -41,13 +42,13 @@ async fn a_destination_is_added_brought_up_to_date_paused_and_removed() {
     let steps = vec![none, Step::NextRequest, said("201 Created", r#"{"id":"7"}"#), Step::AwaitClose];
     let receiving = Receiving::answering(&scratch, steps).await;
     let base = receiving.uri();
-    let add = ["destinations", "add", "--name", "App", "--url", &base, "--authorization", "file:app"];
+    let add = ["add", "--name", "App", "--url", &base, "--authorization", "file:app"];
     scim(&add).await.failed(2, &["URL", "the address is not public"]);
     let here = ["--allow-network-for-tests-and-demos", "127.0.0.0/8"];
     let added = scim(&[&add[..], &here].concat()).await;
     assert!(added.stderr.contains("postrider scim sync"), "{added:?}");
     let id = added.ok().trim().to_owned();
-    scim(&[&add[..7], &["Bearer s3cret"]].concat()).await.failed(2, &["file:NAME"]);
+    scim(&[&add[..6], &["Bearer s3cret"]].concat()).await.failed(2, &["file:NAME"]);
     scim(&["sync", &uuid::Uuid::nil().to_string()]).await.failed(3, &["no destination", "scim list"]);
     assert_eq!(
         scim(&["sync"]).await.ok(),
@@ -74,20 +75,18 @@ async fn a_destination_is_added_brought_up_to_date_paused_and_removed() {
 
     let method = async || (listed().await[0]["method"].clone(), listed().await[0]["patches"].clone());
     for (set, patches) in [("patch", json!(true)), ("put", json!(false)), ("auto", json!(null))] {
-        scim(&["destinations", "set", &id, "--method", set]).await.ok();
+        scim(&["set", &id, "--method", set]).await.ok();
         assert_eq!(method().await, (json!(set), patches));
     }
-    scim(&["destinations", "set", &uuid::Uuid::nil().to_string(), "--method", "put"])
-        .await
-        .failed(3, &["no destination"]);
+    scim(&["set", &uuid::Uuid::nil().to_string(), "--method", "put"]).await.failed(3, &["no destination"]);
 
-    scim(&["destinations", "pause", &id]).await.ok();
+    scim(&["hold", &id]).await.ok();
     assert_eq!(listed().await[0]["status"], "paused");
-    let resumed = scim(&["destinations", "resume", &id]).await;
+    let resumed = scim(&["release", &id]).await;
     assert!(resumed.stderr.contains("released destination"), "{resumed:?}");
-    assert!(scim(&["destinations", "list"]).await.ok().contains("enabled"));
-    scim(&["destinations", "remove", &id]).await.ok();
-    scim(&["destinations", "remove", &id]).await.failed(3, &["no destination"]);
+    assert!(scim(&["list"]).await.ok().contains("enabled"));
+    scim(&["remove", &id]).await.ok();
+    scim(&["remove", &id]).await.failed(3, &["no destination"]);
 }
 
 #[tokio::test]

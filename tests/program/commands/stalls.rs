@@ -114,3 +114,47 @@ async fn no_transaction_is_open_while_a_command_asks() {
         assert!(timeout(TIMEOUT, child.wait()).await.unwrap().unwrap().success(), "{line}");
     }
 }
+
+#[tokio::test]
+async fn commands_that_change_a_whole_backlog_may_take_an_hour() {
+    let database = support::database().await;
+    database
+        .execute(
+            "alter table postrider.events add time_limit interval default current_setting('statement_timeout')::interval;
+             insert into postrider.webhook_endpoints (id, owner, url, event_types)
+             values (gen_random_uuid(), 'acme', 'https://acme.example.com/in', '{*}');
+             select postrider.send_webhook('acme', 'invoice.paid', '{}');
+             update postrider.deliveries set attempt = 1, last_error = '503', due_at = now() + interval '1 hour'",
+        )
+        .await;
+    let scratch = temp_dir();
+    let webhook_key = support::program::secret(&scratch, "webhook.key");
+    for (line, act) in [
+        ("deliveries make-due --channel webhook", "deliveries_made_due"),
+        (
+            &format!(
+                "webhooks set acme --url https://acme.example.com/new --redirect-waiting --webhook-key {webhook_key}"
+            ),
+            "receiver_changed",
+        ),
+    ] {
+        run(&Vec::from_iter(format!("{line} --by ida --database-url {}", database.url()).split(' '))).await.ok();
+        let has_an_hour = format!("select time_limit >= '1 hour' from postrider.events where kind = '{act}'");
+        assert_eq!(value(&database, &has_an_hour).await, "t", "{line}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "slow: make test-long"]
+async fn a_command_that_runs_out_of_time_blames_no_lock() {
+    let database = support::database().await;
+    database
+        .execute(
+            "create function public.linger() returns trigger language plpgsql as 'begin perform pg_sleep(600); end';
+             create trigger linger before insert on postrider.delivery_holds execute function public.linger()",
+        )
+        .await;
+    let hold = ["deliveries", "hold", "--channel", "webhook", "--owner", "acme", "--database-url", &database.url()];
+    let ended = run(&hold).await.failed(7, &["did not finish within 30s", "a change that was committed stays"]);
+    assert!(!ended.stderr.contains("lock"), "{ended:?}");
+}

@@ -86,3 +86,18 @@ async fn a_stream_is_registered_verified_paused_and_removed() {
     streams(&["remove", &id]).await.ok();
     streams(&["remove", &id]).await.failed(3, &["there is no stream", "postrider streams list"]);
 }
+
+#[tokio::test]
+async fn disabling_a_stream_cancels_a_long_backlog_in_several_transactions() {
+    let database = support::database().await;
+    let url = database.url();
+    let streams = async |arguments: &[&str]| run(&[&["streams"], arguments, &["--database-url", &url]].concat()).await;
+    let id = streams(&["add", "--name", "B", "--audience", "b", "--poll", "--authorization", "env:B"]).await.ok();
+    let record = "select postrider.tell_streams('session-revoked', 'u' || n) from generate_series(1, 1200) n";
+    database.execute(record).await;
+
+    streams(&["disable", id.trim()]).await.ok();
+    let cancelled = "select array[count(*), count(distinct xmin::text)] from postrider.deliveries
+                      where status = 'cancelled' and last_error = 'receiver_disabled'";
+    assert_eq!(database.scalar::<Vec<i64>>(cancelled).await, [1200, 3]);
+}

@@ -13,7 +13,7 @@ async fn a_test_message_tells_whether_mail_and_logouts_work_and_an_announcement_
     let receiving = Receiving::content(&scratch).await;
     let mailbox = Mailbox::start(None).await.unwrap();
     let link = scratch.arg("link.key");
-    run(&["keys", "generate-link-key", &link]).await.ok();
+    run(&["keys", "generate-secret", &link]).await.ok();
     let relay = format!("smtp+plain://{}", mailbox.address());
     let serve = receiving.serve(&scratch, &["--database-url", &url, "--smtp-url", &relay, "--link-key", &link]).await;
     sign_out(&mut database.connect().await, &receiving.uri()).await;

@@ -40,7 +40,7 @@ pub async fn doctor(database: &TestDatabase, variables: &[(&str, &str)], name: &
 async fn a_sound_set_up_passes_every_check() {
     let scratch = temp_dir();
     let (data, key, link) = (scratch.arg("data"), key(&scratch).await, scratch.arg("link.key"));
-    run(&["keys", "generate-link-key", &link]).await.ok();
+    run(&["keys", "generate-secret", &link]).await.ok();
     Receiving::content(&scratch).await.serve(&scratch, &["--data", &data]).await.terminate().await;
     let mailbox = Mailbox::start(None).await.unwrap();
     let relay = format!("smtp+plain://{}", mailbox.address());

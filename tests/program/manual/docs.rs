@@ -2,11 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use postrider::channels::mail::links::LinkKey;
+use postrider::keys::link_key::LinkKey;
 use support::program::run;
-
-/// The table of contents itself, and the pages that only point to another one because released files name them.
-const OUTSIDE_THE_BOOK: [&str; 5] = ["SUMMARY.md", "admin.md", "django.md", "fastapi.md", "metrics.md"];
 
 #[tokio::test]
 async fn every_flag_and_variable_is_documented_and_none_that_is_not_there() {
@@ -54,13 +51,13 @@ async fn every_flag_and_variable_is_documented_and_none_that_is_not_there() {
         &["streams", "remove"],
         &["streams", "verify"],
         &["scim", "sync"],
-        &["scim", "destinations", "add"],
-        &["scim", "destinations", "set"],
+        &["scim", "add"],
+        &["scim", "set"],
         &["webhooks", "list"],
         &["webhooks", "add"],
         &["webhooks", "rotate"],
         &["webhooks", "reseal"],
-        &["webhooks", "resume"],
+        &["webhooks", "release"],
         &["webhooks", "replay"],
         &["tokens", "add"],
         &["history"],
@@ -97,7 +94,7 @@ fn every_link_of_the_documentation_leads_somewhere_and_every_page_is_in_the_book
             } else if path.extension().is_some_and(|end| end == "md") {
                 let name = path.strip_prefix(root.join("docs")).unwrap().display().to_string();
                 let is_listed = summary.contains(&format!("({name})"));
-                assert!(is_listed || OUTSIDE_THE_BOOK.contains(&name.as_str()), "{name} is not in SUMMARY.md");
+                assert!(is_listed || name == "SUMMARY.md", "{name} is not in SUMMARY.md");
                 pages.push(path);
             }
         }

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::http::HeaderMap;
-use postrider::channels::mail::links::LinkKey;
-use postrider::channels::webhook::{self, NewEndpoint, WebhookKey};
+use postrider::channels::webhook::{self, WebhookKey};
 use postrider::channels::{BackchannelLogout, Webhook};
 use postrider::identity::{
     NewClient, ReferenceDirectory, RevokedBy, SessionId, Sessions, create_account, create_session, issue_code,
     redeem_code, register_client, revoke_sessions,
 };
+use postrider::keys::link_key::LinkKey;
 use postrider::keys::signing::{SigningAlgorithm, SigningKey, SigningKeys};
 use postrider::outbound::{AddressPolicy, HttpsClient, HttpsConfig};
 use postrider::queue::Operator;
@@ -120,7 +120,9 @@ async fn through_a_transaction_pool(options: PgConnectOptions) -> Anything<()> {
     let mut connection = options.extra_float_digits(None).connect().await?;
 
     let mut transaction = connection.begin().await?;
-    postrider::channels::webhook::send(&mut transaction, "acme", "invoice.paid", &json!({ "invoice": 7 })).await?;
+    let data = json!({ "invoice": 7 });
+    let event = postrider::WebhookEvent::new("acme", "invoice.paid", &data);
+    postrider::send::Outbox::new().send(&mut transaction, event).await?;
     transaction.commit().await?;
     Ok(())
 }
@@ -139,10 +141,8 @@ async fn the_host_of_the_guide_about_webhooks_records_what_its_endpoint_wants() 
     let channels = Channels::new(vec![Arc::new(webhook)])?;
     let postrider = Subsystem::spawn((*pool.connect_options()).clone(), channels, Default::default()).await?;
 
-    let (url, event_types) = ("https://hooks.acme.example/in", &["invoice.*".to_owned()]);
-    let endpoint =
-        NewEndpoint { owner: "acme", url, event_types, description: "", is_ordered: false, per_second: None };
-    webhook::add_endpoint(&mut database.connect().await, &endpoint, &AddressPolicy::default()).await?;
+    let url = "https://hooks.acme.example/in";
+    support::receivers::add_endpoint(&mut database.connect().await, "acme", url, false).await;
 
     let mut transaction = pool.begin().await?;
     let sent = webhook::send(&mut transaction, "acme", "invoice.paid", &json!({ "invoice": 7 })).await?;
@@ -207,6 +207,7 @@ fn the_code_of_each_page_is_compiled() {
         .map(|name| read(&format!("tests/program/manual/{name}.rs")));
     let examples = ["audit_witness", "first_mail", "reset_mail"];
     let tests = tests.concat() + &read("tests/database/service/linked.rs") + &read("tests/database/host/testing.rs");
+    let tests = tests + &read("tests/database/telemetry/traces_of_the_manual.rs");
     let service = ["accounts", "directory", "local", "main", "routes", "sms", "start", "tests"];
     let tests = tests + &service.map(|name| read(&format!("examples/auth_service/{name}.rs"))).concat();
     let sources = bare(&(tests + &examples.map(|name| read(&format!("examples/{name}.rs"))).concat()));

@@ -34,12 +34,12 @@ impl Login {
         let (scratch, database) = (temp_dir(), support::granted_database().await);
         let (receiving, mailbox) = (Receiving::content(&scratch).await, Mailbox::start(None).await.unwrap());
         let (url, key) = (database.url(), scratch.arg("link.key"));
-        run(&["keys", "generate-link-key", &key]).await.ok();
+        run(&["keys", "generate-secret", &key]).await.ok();
         let at = |path: &str| receiving.uri().replace("/logout", path);
         let (logout, hooks) = (at("/logout"), at("/hooks"));
         let client = ["clients", "add", "shop", "--logout-uri", &logout, "--database-url", &url];
         run(&[&client[..], &LOOPBACK].concat()).await.ok();
-        let endpoint = ["webhooks", "add", "--owner", "acme", "--url", &hooks, "--database-url", &url];
+        let endpoint = ["webhooks", "add", "--customer", "acme", "--url", &hooks, "--database-url", &url];
         run(&[&endpoint[..], &LOOPBACK].concat()).await.ok();
         let relay = format!("smtp+plain://{}", mailbox.address());
         let parts = ["--database-url", &url, "--smtp-url", &relay, "--link-key", &key, "--webhook-key", &key];

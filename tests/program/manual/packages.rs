@@ -13,7 +13,7 @@ use support::{TempDirExt, TestDatabase, eventually, temp_dir};
 
 /// Packs the program under test; returns the file.
 fn package(kind: &str, scratch: &TempDir) -> String {
-    let mut pack = support::peer::command("scripts/package.sh");
+    let mut pack = support::peer::command("scripts/dist/package.sh");
     pack.args([kind, env!("CARGO_BIN_EXE_postrider"), &scratch.arg("packed")]).current_dir(env!("CARGO_MANIFEST_DIR"));
     did(&mut pack).lines().last().unwrap().to_owned()
 }

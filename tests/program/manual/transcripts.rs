@@ -296,9 +296,9 @@ async fn a_failover_goes_as_shown() {
 
 #[tokio::test]
 #[ignore = "slow: make test-long"]
-async fn an_upgrade_from_0_6_0_goes_as_shown() {
+async fn an_upgrade_from_the_last_release_goes_as_shown() {
     let outside = Outside::new().await;
-    let scene = Scene::of_0_6_0(&outside.with_ports("https://hooks.acme.example/in")).await;
+    let scene = Scene::of_last_release(&outside.with_ports("https://hooks.acme.example/in")).await;
     follow("upgrading.md", scene, outside).await;
 }
 

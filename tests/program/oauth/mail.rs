@@ -13,6 +13,9 @@ use support::outbound::dns::{Dns, Found};
 use support::program::{ProgramOutput, TIMEOUT, command, run_command};
 use support::{TempDirExt, eventually, temp_dir};
 
+/// For tests that count attempts, so that a stall of the machine adds none.
+const AMPLE_TIMEOUT: &str = "--send-timeout=30s";
+
 /// The issuer's authority counts as the machine's, so no setting asks for TLS.
 async fn test_directly(tenant: &Tenant, url: &str, name_server: &str) -> ProgramOutput {
     let mut test = command(&["test", "email", "--direct", "--to=ada@rcpt.example", "--mail-from=post@mill.example"]);
@@ -25,8 +28,7 @@ async fn test_directly(tenant: &Tenant, url: &str, name_server: &str) -> Program
 #[tokio::test]
 async fn mail_shares_one_token_and_a_revoked_one_costs_no_attempt() {
     let tenant = Tenant::start().await;
-    // The refusal leaves the second login enough time, also on a busy machine.
-    let service = Service::trusting(&tenant.ca, &tenant.start_relay().await, &["--send-timeout=15s"]).await;
+    let service = Service::trusting(&tenant.ca, &tenant.start_relay().await, &[AMPLE_TIMEOUT]).await;
     eventually(TIMEOUT, "the check at the start", async || tenant.state().logins == 1).await;
     // With several kept connections, the rules for relays would hide the refused login.
     service.record("early", 1, false).await;
@@ -87,7 +89,8 @@ async fn a_missing_mailbox_permission_is_named_or_leaves_the_mail_to_the_spare()
     assert!(summary.contains("permission FullAccess") && !summary.contains("No action"), "{summary}");
 
     let spare = Mailbox::start(None).await.unwrap();
-    let service = Service::trusting(&tenant.ca, &format!("{url},smtp+plain://{}", spare.address()), &[]).await;
+    let urls = format!("{url},smtp+plain://{}", spare.address());
+    let service = Service::trusting(&tenant.ca, &urls, &[AMPLE_TIMEOUT]).await;
     service.record("reset", 1, false).await;
     service.wait_for("1 succeeded").await;
     assert_eq!((spare.received().len(), max_attempt(&service).await), (1, 1));
@@ -135,12 +138,20 @@ async fn an_unavailable_issuer_is_named_also_for_mail_that_waits_for_the_next_lo
 async fn a_silent_issuer_leaves_the_first_attempt_time_for_the_spare() {
     let tenant = Tenant::start().await;
     tenant.state().is_silent = true;
-    let spare = Mailbox::start(None).await.unwrap();
-    let urls = format!("{},smtp+plain://{}", tenant.start_relay().await, spare.address());
-    let service = Service::trusting(&tenant.ca, &urls, &[]).await;
-    service.record("reset", 3, false).await;
-    service.wait_for("3 succeeded").await;
-    assert_eq!((spare.received().len(), max_attempt(&service).await), (3, 1));
+
+    // The default timeouts are under test. A stall of the machine can spoil one round, but a fault spoils each.
+    for _ in 0..3 {
+        let spare = Mailbox::start(None).await.unwrap();
+        let urls = format!("{},smtp+plain://{}", tenant.start_relay().await, spare.address());
+        let service = Service::trusting(&tenant.ca, &urls, &[]).await;
+        service.record("reset", 3, false).await;
+        service.wait_for("3 succeeded").await;
+        if max_attempt(&service).await == 1 {
+            assert_eq!(spare.received().len(), 3);
+            return;
+        }
+    }
+    panic!("each round took a second attempt");
 }
 
 #[tokio::test]

@@ -2,10 +2,11 @@
 
 use std::path::Path;
 
-use postrider::channels::mail::links::LinkKey;
 use postrider::channels::mail::{Mail, SealKey};
+use postrider::keys::link_key::LinkKey;
 use postrider::local::mailbox::Mailbox;
 use postrider::outbound::{AddressPolicy, Bytes, Destination, DestinationError, HeaderMap, HttpsClient, HttpsConfig};
+use postrider::send::Outbox;
 use postrider_actors::Reason;
 use serde_json::{Value, json};
 use sqlx::{Connection, PgConnection};
@@ -100,9 +101,7 @@ async fn dev_catches_all_messages_without_setup_and_keeps_its_keys() {
     assert_eq!(caught(&running, "to", "/hooks/logout").await["subject"], "Logout");
     let stream = postrider(&["streams", "add", "--name", "a", "--audience", "a", "--url", &local("ssf")]).await.ok();
     postrider(&["streams", "test", stream.trim()]).await.ok();
-    postrider(&["scim", "destinations", "add", "--name", "a", "--url", &local("scim"), "--authorization", "file:a"])
-        .await
-        .ok();
+    postrider(&["scim", "add", "--name", "a", "--url", &local("scim"), "--authorization", "file:a"]).await.ok();
 
     let add = async |url: &str| postrider(&["webhooks", "add", "--customer", "far", "--url", url]).await;
     add("http://shop.invalid/").await.failed(2, &["must begin with https://"]);
@@ -129,7 +128,7 @@ async fn dev_catches_all_messages_without_setup_and_keeps_its_keys() {
     let (mut application, sealing) =
         (PgConnection::connect(&url).await.unwrap(), SealKey::new(&LinkKey::from_text(&seal_key).unwrap()).unwrap());
     let sealed = Mail::mime(WITH_IMAGE).to("bob@example.com").with_sender("webmaster@localhost").sealed(&sealing);
-    sealed.send(&mut application).await.unwrap();
+    Outbox::new().send(&mut application, sealed).await.unwrap();
     let mail = caught(&running, "subject", "Gr\u{fc}\u{df}e").await;
     assert_eq!((&mail["from"], &mail["attachments"]), (&json!("webmaster@localhost"), &json!(["logo.gif"])));
     let part =
@@ -193,7 +192,7 @@ async fn dev_shows_each_failure_once_until_the_delivery_succeeds() {
         Mail::new("Opened", "code").to("ada@example.com").sealed(&own),
         Mail::new("Closed", "code").to("bob@example.com").sealed(&other),
     ] {
-        mail.send(&mut application).await.unwrap();
+        Outbox::new().send(&mut application, mail).await.unwrap();
     }
     let broken = "select postrider.send_mail('{eve@example.com}', sealed => $1, account => 'user-7')";
     let for_another = own.seal(None, &["ada@example.com".into()], b"J{}").unwrap();

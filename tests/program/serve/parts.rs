@@ -15,12 +15,12 @@ async fn webhooks_need_no_identity_schema_and_it_can_be_added_later() {
     let (scratch, database) = (temp_dir(), support::empty_granted_database().await);
     let (url, key, receiving) = (database.url(), scratch.arg("webhook.key"), Receiving::content(&scratch).await);
     let postrider = async |words: &[&str]| run(&[words, &["--database-url", &url]].concat()).await;
-    run(&["keys", "generate-link-key", &key]).await.ok();
+    run(&["keys", "generate-secret", &key]).await.ok();
     let migrated = postrider(&["migrate", "--without-identity"]).await.ok();
     assert!(migrated.contains("no identity schema"), "{migrated}");
     let uri = receiving.uri();
     let endpoint =
-        postrider(&[&["webhooks", "add", "--owner", "acme", "--url", &uri][..], &LOOPBACK].concat()).await.ok();
+        postrider(&[&["webhooks", "add", "--customer", "acme", "--url", &uri][..], &LOOPBACK].concat()).await.ok();
 
     let settings = ["--webhook-key", &key, "--extra-roots", receiving.roots(), "--migrate", "--without-identity"];
     let serve =
@@ -61,7 +61,7 @@ async fn webhooks_need_no_identity_schema_and_it_can_be_added_later() {
     for command in [
         &["clients", "list"][..],
         &["streams", "list"],
-        &["scim", "destinations", "list"],
+        &["scim", "list"],
         &["test", "email", "--to", "ada@rcpt.example"],
         &with_scim,
     ] {
@@ -78,7 +78,7 @@ async fn webhooks_need_no_identity_schema_and_it_can_be_added_later() {
 async fn mail_and_provisioning_need_no_issuer_and_no_signing_key() {
     let (scratch, database) = (temp_dir(), support::granted_database().await);
     let (url, key, mailbox) = (database.url(), scratch.arg("link.key"), Mailbox::start(None).await.unwrap());
-    run(&["keys", "generate-link-key", &key]).await.ok();
+    run(&["keys", "generate-secret", &key]).await.ok();
     let relay = format!("smtp+plain://{}", mailbox.address());
     let usual = [&["--database-url", &url][..], &ON_THIS_MACHINE].concat();
     let mail = [&usual[..], &["--smtp-url", &relay, "--link-key", &key]].concat();

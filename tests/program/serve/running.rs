@@ -236,7 +236,7 @@ async fn with_sending_off_deliveries_wait_and_all_else_works() {
 async fn events_are_deleted_at_their_age_only_if_the_operator_asks() {
     let (scratch, database) = (temp_dir(), support::granted_database().await);
     let (key, url, pool) = (scratch.arg("webhook.key"), database.url(), database.pool());
-    run(&["keys", "generate-link-key", &key]).await.ok();
+    run(&["keys", "generate-secret", &key]).await.ok();
     // The last event is from a host whose clock is years behind.
     let events = "insert into postrider.events (id, kind, payload, recorded_at)
                   select ('0190' || substr(gen_random_uuid()::text, 5))::uuid, 'happened', '{}',

@@ -7,7 +7,7 @@ use support::{TempDirExt, temp_dir};
 async fn a_required_key_is_found_in_the_settings_file_and_among_the_credentials() {
     let (scratch, database) = (temp_dir(), support::granted_database().await);
     let (settings, key) = (scratch.arg("settings"), scratch.arg("key"));
-    run(&["keys", "generate-link-key", &key]).await.ok();
+    run(&["keys", "generate-secret", &key]).await.ok();
     let add = "insert into postrider.webhook_endpoints (id, owner, url, event_types)
                values (gen_random_uuid(), 'acme', 'https://127.0.0.2/', '{*}') returning id::text";
     let id: String = sqlx::query_scalar(add).fetch_one(database.pool()).await.unwrap();

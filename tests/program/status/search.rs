@@ -206,7 +206,7 @@ async fn the_command_line_the_page_and_the_api_read_a_time_alike() {
                 }
             }
             Err(cause) => {
-                // A program of an earlier release may poll with such a range, and the empty list is right.
+                // A program may poll with such a range, and the empty list is right.
                 if cause.starts_with("is ") {
                     assert!(listed.stderr.contains(cause), "{query}: {listed:?}");
                     assert_eq!(site.names_in(&listed.ok()).await, "");
@@ -215,13 +215,7 @@ async fn the_command_line_the_page_and_the_api_read_a_time_alike() {
                     let cancel = serde_json::json!({ "action": "cancel" });
                     api.send(&format!("POST /plans?{query}"), cancel).await.refused(400, cause);
                 } else {
-                    let is_listed = since.ends_with('M');
-                    assert!(listed.stderr.contains(cause), "{query}: {listed:?}");
-                    if is_listed {
-                        drop(listed.ok())
-                    } else {
-                        drop(listed.failed(2, &[cause]))
-                    }
+                    listed.failed(2, &[cause]);
                     answer.refused(400, cause);
                 }
                 assert!(page.contains(cause) && page.contains("Nothing was searched"), "{query}: {page}");
@@ -290,8 +284,6 @@ async fn no_filter_or_cursor_shows_a_customer_the_deliveries_of_others() {
         ("error=503&status=failed&limit=2", "acme 7, acme 8, bank 7", "acme 7, acme 8"),
         ("until=2020-01-01T00:00:00Z", "", ""),
         (&format!("cursor={}", cursor(json!(reset))), "acme 7, acme 8, bank 7", "acme 7, acme 8"),
-        // A cursor of release 0.2.0.
-        (&format!("cursor={}", cursor(json!(["2026-01-31T09:30:00Z", bank]))), "acme 7, acme 8", "acme 7, acme 8"),
     ] {
         for (client, names) in [(api, of_all), (acme, of_acme)] {
             assert_eq!(

@@ -23,7 +23,7 @@ fn read(path: &str) -> String {
 pub fn promtool(arguments: &[&str]) {
     let mut promtool = support::peer::command("promtool");
     let output = promtool.args(arguments).current_dir(file("ops/prometheus")).output();
-    let output = output.expect("promtool is missing: run scripts/install-test-peers.sh");
+    let output = output.expect("promtool is missing: run scripts/install/test-peers.sh");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
 }
 
@@ -153,7 +153,7 @@ impl Prometheus {
         prometheus.arg(format!("--config.file={}", scratch.arg("prometheus.yml")));
         prometheus.arg(format!("--storage.tsdb.path={}", scratch.arg("prometheus")));
         prometheus.arg(format!("--web.listen-address={address}")).stdout(Stdio::null()).stderr(Stdio::null());
-        let process = prometheus.spawn().expect("prometheus is missing: run scripts/install-test-peers.sh");
+        let process = prometheus.spawn().expect("prometheus is missing: run scripts/install/test-peers.sh");
         Self { process, address }
     }
 
@@ -184,7 +184,7 @@ async fn a_prometheus_that_scrapes_a_run_has_every_metric_that_rules_panels_and_
     let (scratch, database) = (temp_dir(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
     let (mailbox, link) = (Mailbox::start(None).await.unwrap(), scratch.arg("link.key"));
-    run(&["keys", "generate-link-key", &link]).await.ok();
+    run(&["keys", "generate-secret", &link]).await.ok();
     let (url, relay) = (database.url(), format!("smtp+plain://{}?bulk=also", mailbox.address()));
     let serve = receiving.serve(&scratch, &["--database-url", &url, "--smtp-url", &relay, "--link-key", &link]).await;
     let prometheus = Prometheus::start(&scratch, &serve);

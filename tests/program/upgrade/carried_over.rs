@@ -12,7 +12,7 @@ use uuid::Uuid;
 use crate::upgrade::fixture::UpgradeFixture;
 use crate::upgrade::letters::channel_name;
 use crate::upgrade::receivers::Mood;
-use crate::upgrade::{DUMP, dump, dumps, released};
+use crate::upgrade::{DROPPED_COLUMNS, DUMP, dump, dumps, released};
 use support::{TestDatabase, migrate};
 
 const SOON: Duration = Duration::from_secs(120);
@@ -27,14 +27,25 @@ async fn a_migration_leaves_every_row_of_an_earlier_release_as_it_was() {
     for (release, file) in released(DUMP) {
         let database = dump::restore(&file, 1).await;
         let mut before = dump::rows(&database).await;
-        // The one exception: a run of 0.2.0 ends. The guard is deleted, and the delivery gets a place in the due index.
+        // A run of 0.2.0 ends. The guard is deleted, and the delivery gets a place in the due index.
         let ends = before.get_mut("postrider.delivery_releases").unwrap();
         ends.retain(|row| row["due_at"].is_null() || row["due_at"] == "-infinity");
         for row in before.get_mut("postrider.deliveries").unwrap() {
             if row["claimable"] == false && !row["claim_token"].is_null() {
                 (row["claimable"], row["ready_at"]) = (true.into(), row["due_at"].clone());
             }
+            // So does a delivery that 0.1.0 parked.
+            if row["status"] == "pending" && row["parked"] == true && row["claimable"] == false {
+                (row["claimable"], row["parked"]) = (true.into(), false.into());
+            }
         }
+        for (table, column) in DROPPED_COLUMNS.map(|name| name.split_once('.').unwrap()) {
+            let tables = before.iter_mut().filter(|(name, _)| name.ends_with(&format!(".{table}")));
+            for row in tables.flat_map(|(_, rows)| rows) {
+                row.as_object_mut().unwrap().remove(column);
+            }
+        }
+
         let connection = &mut database.connect().await;
         migrate(connection).await;
         let after = dump::rows(&database).await;

@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use postrider::channels::mail::content::{Letterhead, Renderer};
-use postrider::channels::mail::links::{LinkKey, LinkKeys, Links, Pages};
+use postrider::channels::mail::links::{LinkKeys, Links, Pages};
 use postrider::channels::mail::smtp::{Relay, Smtp, SmtpConfig};
 use postrider::channels::mail::{self, EmailAddress, Mailer, SealKey};
 use postrider::channels::ssf::{Poll, router};
 use postrider::channels::webhook::WebhookKey;
 use postrider::channels::{Announcement, BackchannelLogout, Email, Scim, SsfPoll, SsfPush, Webhook};
 use postrider::identity::ReferenceDirectory;
+use postrider::keys::link_key::LinkKey;
 use postrider::keys::secrets::{SecretError, SecretRef, SecretText, Secrets};
 use postrider::keys::signing::{SigningKey, SigningKeys};
 use postrider::local::ca::Ca;

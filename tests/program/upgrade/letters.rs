@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use postrider::queue::{Effect, Reads};
-use postrider::{Channel, Event, NewDelivery, Occurred, RecordError};
+use postrider::{Channel, ChannelPolicy, Event, NewDelivery, Occurred, RecordError};
 use postrider_actors::{Attempted, ChannelName, Lease, Outcome, Reason, Transport};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -42,12 +42,8 @@ pub struct Letters {
 
 #[async_trait]
 impl Channel for Letters {
-    fn name(&self) -> ChannelName {
-        channel_name()
-    }
-
-    fn max_age(&self) -> Duration {
-        Duration::from_secs(24 * 3600)
+    fn policy(&self) -> ChannelPolicy {
+        ChannelPolicy::new(channel_name()).with_max_age(Duration::from_secs(24 * 3600))
     }
 
     async fn deliveries(&self, _: &mut PgConnection, event: &Occurred<'_>) -> Result<Vec<NewDelivery>, RecordError> {

@@ -1,6 +1,7 @@
 //! Large, bulk and replaced mail, which keeps its content or state in other places than plain mail does.
 
 use postrider::channels::mail::{Attachment, Mail};
+use postrider::send::Outbox;
 use sqlx::PgConnection;
 
 use crate::upgrade::fixture::{UpgradeFixture, seal_key};
@@ -35,7 +36,7 @@ pub async fn store(connection: &mut PgConnection) {
         code("111 111"),
         code("222 222"),
     ] {
-        mail.send(connection).await.unwrap();
+        Outbox::new().send(connection, mail).await.unwrap();
     }
 }
 

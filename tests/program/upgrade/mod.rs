@@ -46,3 +46,12 @@ mod settings;
 mod under_load;
 
 use support::releases::{DUMP, dumps, dumps_since, keep_dump, released};
+
+/// The columns that migrations have dropped. The last release neither reads nor writes them.
+const DROPPED_COLUMNS: [&str; 5] = [
+    "delivery_holds.is_soft",
+    "delivery_lanes.dead_destination",
+    "delivery_lanes.held",
+    "delivery_lanes.next_retry_at",
+    "scim_destinations.status",
+];

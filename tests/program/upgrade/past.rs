@@ -1,11 +1,10 @@
 //! Fills a database as a host in use does, so that it holds everything that a release writes.
 
-use std::num::{NonZeroU32, NonZeroUsize};
+use std::num::NonZeroUsize;
 use std::time::Duration;
 
-use postrider::channels::scim::{NewDestination, add_destination};
 use postrider::channels::ssf::{EventType, StreamStatus, SubjectFormat};
-use postrider::channels::webhook::{NewEndpoint, add_endpoint};
+use postrider::channels::webhook::{EndpointSettings, Endpoints};
 use postrider::identity::directory::{Notice, StreamDelivery};
 use postrider::identity::{
     AccountId, AccountState, AnnouncementDraft, GroupId, NewClient, NewStream, RevokedBy, SessionId, Sessions,
@@ -14,10 +13,11 @@ use postrider::identity::{
     replace_address, request_recovery, request_stream_verification, request_verification, revoke_sessions,
     send_announcement, set_announcements, set_state, set_stream_status, use_recovery, verify_address,
 };
+use postrider::internal::{NewDestination, add_destination};
 use postrider::keys::signing::SigningAlgorithm;
 use postrider::metadata::Metadata;
 use postrider::queue::{self, Operator, PgQueue};
-use postrider::{NewDelivery, Recorder};
+use postrider::{NewDelivery, Recorder, receivers};
 use postrider_actors::{DeliveryId, Queue, RecordOptions, Search, Verdict};
 use serde_json::json;
 use sqlx::PgConnection;
@@ -93,6 +93,11 @@ impl Host {
         let unanswered = "insert into postrider_identity.scim_creations (destination_id, subject, sent_at)
                           select id, gen_random_uuid(), now() from postrider_identity.scim_destinations";
         sqlx::query(unanswered).execute(&mut *connection).await.unwrap();
+        let assigned = "with assigned as (insert into postrider_identity.scim_assignments
+                                          select id, gen_random_uuid(), now(), 'acme' from postrider_identity.scim_destinations
+                                          returning destination_id, group_id)
+                        insert into postrider_identity.scim_seen_members select *, gen_random_uuid() from assigned";
+        sqlx::query(assigned).execute(&mut *connection).await.unwrap();
     }
 
     /// Claims a delivery as a process does that dies before it sends.
@@ -108,9 +113,9 @@ impl Host {
         self.write(connection, vec![letter("crash", "home", "in a run").ordered_by("long").unwrap(); 12]).await;
         let queue = PgQueue::new(self.database.pool().clone());
         let first = queue.claim(&channel_name(), NonZeroUsize::MIN, LEASE, Search::All).await.unwrap().remove(0);
-        let policy = postrider_actors::ChannelPolicy { name: channel_name(), max_age: DAY };
+        let policy = postrider_actors::ChannelPolicy::new(channel_name(), DAY);
         let options = RecordOptions { hand_over: Some(LEASE), instead_of_claim: false };
-        let (_, successors) = queue.record_with(&policy, &[first.ended(Verdict::Succeeded)], options).await.unwrap();
+        let successors = queue.record(&policy, &[first.ended(Verdict::Succeeded)], options).await.unwrap().successors;
         assert_eq!(successors.len(), 1);
     }
 
@@ -148,15 +153,14 @@ impl Host {
             let destination = NewDestination { name, base_url: &base_url, secret: &secret };
             add_destination(connection, &destination, &loopback()).await.unwrap();
         }
-        let endpoint = NewEndpoint {
-            owner: "acme",
-            url: &url("/webhooks"),
-            event_types: &["invoice.*".to_owned()],
-            description: "billing",
-            is_ordered: true,
-            per_second: NonZeroU32::new(5),
-        };
-        add_endpoint(connection, &endpoint, &loopback()).await.unwrap();
+        let mut endpoint = EndpointSettings::default();
+        endpoint.customer = Some("acme".to_owned());
+        endpoint.event_types = Some(vec!["invoice.*".to_owned()]);
+        endpoint.description = Some("billing".to_owned());
+        endpoint.is_ordered = Some(true);
+        endpoint.per_second = Some(5);
+        let by = Operator::new("host").unwrap();
+        receivers::add(&Endpoints, connection, Some(&url("/webhooks")), &endpoint, &loopback(), &by).await.unwrap();
     }
 
     /// An account with a verified address.

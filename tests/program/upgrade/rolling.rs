@@ -2,7 +2,7 @@
 
 use sqlx::{AssertSqlSafe, Connection, Row};
 
-use crate::upgrade::{DUMP, dump};
+use crate::upgrade::{DROPPED_COLUMNS, DUMP, dump};
 use support::migrate;
 use support::releases::{self, LAST};
 
@@ -14,9 +14,10 @@ async fn every_row_can_be_written_as_the_last_release_writes_it() {
     let columns: Vec<(String, String)> = sqlx::query_as(
         "select format('%I.%I', c.table_schema, c.table_name), string_agg(quote_ident(c.column_name), ', ')
            from information_schema.columns c
-          where c.table_schema in ('postrider', 'postrider_identity')
+          where c.table_schema in ('postrider', 'postrider_identity') and c.table_name || '.' || c.column_name <> all ($1)
           group by 1",
     )
+    .bind(DROPPED_COLUMNS)
     .fetch_all(database.pool())
     .await
     .unwrap();

@@ -9,6 +9,7 @@ use postrider::channels::mail::Mail;
 use postrider::channels::webhook::{EndpointSettings, Endpoints};
 use postrider::queue::Operator;
 use postrider::receivers::{self, Change};
+use postrider::send::Outbox;
 use postrider::web::api::tokens::{self, Scope};
 use postrider::web::api::{Api, router};
 use serde_json::Value;
@@ -36,8 +37,11 @@ const MIME: &str =
 pub async fn store(connection: &mut PgConnection) -> Tokens {
     let key = seal_key();
     let mail = Mail::new("Your code", TEXT).with_sender("Codes <codes@id.example>").with_header("X-Tenant", "mill");
-    RECIPIENTS.into_iter().fold(mail.with_html(HTML), Mail::to).sealed(&key).send(connection).await.unwrap();
-    Mail::mime(MIME).to("eve@sealed.example").sealed(&key).send(connection).await.unwrap();
+    Outbox::new()
+        .send(connection, RECIPIENTS.into_iter().fold(mail.with_html(HTML), Mail::to).sealed(&key))
+        .await
+        .unwrap();
+    Outbox::new().send(connection, Mail::mime(MIME).to("eve@sealed.example").sealed(&key)).await.unwrap();
 
     let mut settings = EndpointSettings::default();
     settings.customer = Some(CUSTOMER.to_owned());

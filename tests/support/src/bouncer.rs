@@ -105,7 +105,7 @@ fn program() -> &'static str {
     ["/usr/sbin/pgbouncer", "/usr/local/sbin/pgbouncer", "/usr/bin/pgbouncer", "/usr/local/bin/pgbouncer"]
         .into_iter()
         .find(|program| Path::new(program).exists())
-        .expect("PgBouncer is not installed: run scripts/install-test-peers.sh")
+        .expect("PgBouncer is not installed: run scripts/install/test-peers.sh")
 }
 
 /// PgBouncer refuses to run as root. If the test runs as root, PgBouncer runs as the owner of the server's socket,

@@ -29,6 +29,7 @@ mod orphans;
 pub mod outbound;
 pub mod peer;
 pub mod program;
+pub mod receivers;
 pub mod relay;
 pub mod releases;
 pub mod rewriting;
@@ -80,4 +81,10 @@ pub async fn eventually(deadline: Duration, description: &str, mut condition: im
         let pause = (started.elapsed() / 20).max(asked.elapsed());
         tokio::time::sleep(pause.clamp(Duration::from_millis(10), Duration::from_millis(200))).await;
     }
+}
+
+/// The latest ten actions of operators, the newest first, such as `kim held wiki in backchannel_logout`.
+pub async fn operator_actions(connection: &mut sqlx::PgConnection) -> Vec<String> {
+    let page = postrider::internal::history::read_page(connection, &Default::default(), None, 10).await.unwrap();
+    page.actions.iter().map(|action| format!("{} {}", action.by, action.words)).collect()
 }

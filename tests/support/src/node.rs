@@ -19,7 +19,7 @@ impl Application {
     /// Starts a script that trusts `ca` and has a certificate of it.
     pub fn start(name: &str, ca: &Ca, mut settings: Value) -> Self {
         let packages = installed().join("node_modules");
-        assert!(packages.exists(), "{} is missing: run scripts/install-test-peers.sh", packages.display());
+        assert!(packages.exists(), "{} is missing: run scripts/install/test-peers.sh", packages.display());
         let mut process = command("node")
             .arg(script(name))
             .env("NODE_PATH", packages)

@@ -7,7 +7,7 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
 use serde_json::Value;
 
-/// Call this before a test uses anything that `scripts/install-test-peers.sh` installs. It fails the test under `make test`,
+/// Call this before a test uses anything that `make peers` installs. It fails the test under `make test`,
 /// also on a machine that has it all.
 pub fn needed() {
     let is_forbidden = env::var_os("POSTRIDER_TEST_WITHOUT_PEERS").is_some();
@@ -23,13 +23,13 @@ pub fn command(program: &str) -> Command {
     Command::new(program)
 }
 
-/// The folder that `scripts/install-test-peers.sh` fills.
+/// The folder that `scripts/install/test-peers.sh` fills.
 pub fn installed() -> PathBuf {
     needed();
     env::var_os("POSTRIDER_TEST_PEERS").map_or_else(|| crate::repository("target/peers"), PathBuf::from)
 }
 
-/// The Python with everything that `scripts/install-test-peers.sh` installs. Without it the test fails, because a check
+/// The Python with everything that `scripts/install/test-peers.sh` installs. Without it the test fails, because a check
 /// that is skipped checks nothing.
 pub fn python() -> PathBuf {
     let python = installed().join("bin").join("python");
@@ -67,7 +67,7 @@ impl Peer {
         writeln!(questions, "{question}").and_then(|()| questions.flush()).expect("the peer reads");
         let mut answer = String::new();
         self.answers.read_line(&mut answer).expect("the peer writes");
-        serde_json::from_str(&answer).expect("the peer broke (see above; run scripts/install-test-peers.sh?)")
+        serde_json::from_str(&answer).expect("the peer broke (see above; run scripts/install/test-peers.sh?)")
     }
 }
 

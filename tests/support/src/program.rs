@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Output, Stdio};
 use std::time::Duration;
 
-use postrider::channels::mail::links::LinkKey;
+use postrider::keys::link_key::LinkKey;
 use postrider::keys::signing::{SigningAlgorithm, SigningKey};
 use serde_json::Value;
 use tempfile::TempDir;

@@ -7,9 +7,8 @@ use postrider::internal::admin_link;
 use postrider::queue::Operator;
 use sqlx::PgConnection;
 
-use super::receivers::TIMEOUT_HINT;
 use crate::arguments::GlobalArguments;
-use crate::connection::{query_failure, with_connection};
+use crate::connection::{TIMEOUT_HINT, query_failure, with_connection};
 use crate::failure::Failure;
 use crate::operator::OperatorArgument;
 use crate::serve_client::ServeClient;

@@ -3,7 +3,7 @@
 //! Only a prompt and a dry run say who she is, because the log of a job would keep the names that were erased.
 
 use clap::{ArgGroup, Args};
-use postrider::channels::erase::{Account, Erasure, Key, Person};
+use postrider::internal::erase::{Account, Erasure, Key, Person};
 use postrider::receivers::refusal;
 use serde::Serialize;
 

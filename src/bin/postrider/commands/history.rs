@@ -7,7 +7,7 @@ use clap::Args;
 use postrider::internal::history::{self, ActionFilter, ActionTopic, HistoryEntry};
 use sqlx::PgConnection;
 
-use super::deliveries::filters::{FilterPurpose, PeriodArguments};
+use super::deliveries::filters::PeriodArguments;
 use super::deliveries::table::{Column, Table};
 use crate::arguments::GlobalArguments;
 use crate::connection::{query_failure, with_connection};
@@ -31,7 +31,7 @@ pub(crate) struct HistoryArguments {
     #[arg(long, value_name = "TEXT")]
     author: Option<String>,
     /// Only the actions on a receiver with this name, and the actions whose entry contains this text, such as the id of
-    /// a delivery or an announcement.
+    /// a delivery or an announcement. The id of an account also finds where and when its access has ended.
     #[arg(long, value_name = "TEXT")]
     about: Option<String>,
     #[command(flatten)]
@@ -55,8 +55,7 @@ async fn read_entries(
     arguments: &HistoryArguments,
 ) -> Result<Vec<HistoryEntry>, Failure> {
     let mut filter = ActionFilter::default();
-    (filter.topic, filter.period) =
-        (arguments.topic, arguments.period.resolve(&mut *connection, FilterPurpose::List).await?);
+    (filter.topic, filter.period) = (arguments.topic, arguments.period.resolve(&mut *connection).await?);
     (filter.author, filter.about) = (arguments.author.clone(), arguments.about.clone());
     filter.with_deliveries = arguments.json;
     let limit = arguments.limit.get();

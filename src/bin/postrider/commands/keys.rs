@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::Subcommand;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use postrider::channels::mail::DkimSigner;
-use postrider::channels::mail::links::{LinkKey, LinkKeyProblem};
+use postrider::keys::link_key::{LinkKey, LinkKeyProblem};
 use postrider::keys::signing::{KeyFile, KeyProblem, SigningAlgorithm, SigningKey, SigningKeys};
 
 use crate::credentials;
@@ -26,7 +26,6 @@ pub(crate) enum KeysCommand {
         file: PathBuf,
     },
     /// Create a random secret in a new file, for --seal-key, --link-key or --webhook-key. Only you can read the file.
-    #[command(alias = "generate-link-key")]
     GenerateSecret {
         /// The file, which must not exist yet.
         file: PathBuf,

@@ -23,7 +23,8 @@ pub(crate) mod webhooks;
 use std::path::Path;
 use std::sync::Arc;
 
-use postrider::keys::text_file::{self, TextProblem};
+use postrider::internal::text_file;
+use postrider::keys::text_file::TextProblem;
 use postrider::{Channel, Channels, Recorder};
 
 use crate::failure::{Exit, Failure};

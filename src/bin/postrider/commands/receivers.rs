@@ -6,10 +6,14 @@ use std::fmt::Debug;
 use chrono::SecondsFormat;
 use clap::{Args, Subcommand};
 use postrider::channels::Webhook;
-use postrider::channels::holds::similar_names;
+use postrider::internal::holds::similar_names;
+use postrider::internal::plans::BulkAction;
 use postrider::internal::search::{Criteria, PlanRequest};
-use postrider::queue::{BulkAction, Filter, Period};
-use postrider::receivers::{self, Change, Changed, Listed, Receiver, ReceiverKind, Receivers};
+use postrider::internal::{at_old_url, prepare_removal};
+use postrider::queue::{Filter, Period};
+use postrider::receivers::{
+    self, AccessChange, Change, Changed, Listed, Receiver, ReceiverError, ReceiverKind, Receivers,
+};
 use sqlx::PgConnection;
 
 use super::deliveries::bulk::format_delivery_count;
@@ -18,16 +22,16 @@ use super::deliveries::table::{Column, Table};
 use super::test::report_first_attempt;
 use crate::arguments::GlobalArguments;
 use crate::arguments::networks::Networks;
-use crate::commands::deliveries::hold::{report_held_channels, report_remaining_hold};
-use crate::connection::{BULK_TIMEOUT, COMMAND_TIMEOUT, ReconnectingSession, query_failure, with_locking_session};
+use crate::commands::deliveries::hold::{report_held_channels, report_remaining_holds};
+use crate::connection::{
+    BULK_TIMEOUT, COMMAND_TIMEOUT, ReconnectingSession, TIMEOUT_HINT, query_failure, with_locking_session,
+};
 use crate::dev_mark;
 use crate::failure::{Exit, Failure};
 use crate::json::to_json;
 use crate::operator::OperatorArgument;
 use crate::shell::{escape_controls, shell_quote};
 use crate::stderr::print_stderr;
-
-pub(super) const TIMEOUT_HINT: &str = "a long transaction may lock a row that this needs; `postrider doctor` names it";
 
 const COLUMNS: [Column; 5] = [
     Column { heading: "ID", min_width: 36 },
@@ -46,10 +50,8 @@ pub(crate) trait ReceiverFlags: Args + Debug {
     const COMMAND_NAME: &'static str;
     /// How to give a login, for the error about one in the URL.
     const CREDENTIALS_HINT: Option<&'static str> = None;
-    /// Other names of `--url`, `hold` and `release`.
+    /// Other names of `--url`.
     const URL_ALIASES: &'static [&'static str] = &[];
-    const HOLD_ALIASES: &'static [&'static str] = &[];
-    const RELEASE_ALIASES: &'static [&'static str] = &[];
     /// Whether Postrider chooses the ids. Commands then take a receiver's name too.
     const HAS_UUID: bool = true;
     /// The text in a list for a receiver without a URL.
@@ -65,6 +67,20 @@ pub(crate) trait ReceiverFlags: Args + Debug {
     ) -> Result<(), Failure> {
         let _ = (settings, has_new_url);
         Ok(())
+    }
+
+    /// Whether these flags can lead to a question, whose answer takes time.
+    fn may_ask(&self) -> bool {
+        false
+    }
+
+    /// Asks the operator about a change of people's access, and notes her consent in `settings`.
+    async fn confirm(
+        &self,
+        _: &mut <Self::Kind as ReceiverKind>::Settings,
+        change: AccessChange,
+    ) -> Result<(), Failure> {
+        Err(ReceiverError::Unconfirmed(change).into())
     }
 
     /// The state of a receiver that is not held, and a summary of its settings.
@@ -84,7 +100,7 @@ pub(crate) enum ReceiverCommand<F: ReceiverFlags> {
     /// List the receivers with their state and settings.
     List {
         /// Only those with this name. The name of an endpoint is its customer.
-        #[arg(long, value_name = "NAME", aliases = ["owner", "customer"])]
+        #[arg(long, value_name = "NAME")]
         name: Option<String>,
         /// Print a JSON array instead of a table. docs/cli.md lists its fields.
         #[arg(long)]
@@ -118,10 +134,8 @@ pub(crate) enum ReceiverCommand<F: ReceiverFlags> {
         id: String,
     },
     /// Stop sending to a receiver. Deliveries wait until `release` and do not expire meanwhile.
-    #[command(aliases = F::HOLD_ALIASES.iter().copied())]
     Hold(ActionArguments),
     /// Send to a held receiver again, oldest deliveries first.
-    #[command(aliases = F::RELEASE_ALIASES.iter().copied())]
     Release(ActionArguments),
     /// Remove a receiver and cancel its unfinished deliveries. The receiver is not told.
     Remove {
@@ -173,6 +187,7 @@ pub(crate) async fn run<F: ReceiverFlags>(
 ) -> Result<String, Failure> {
     let timeout = match subcommand {
         ReceiverCommand::Set { waiting, .. } if waiting.redirect_waiting => BULK_TIMEOUT,
+        ReceiverCommand::Set { given, .. } if given.flags.may_ask() => BULK_TIMEOUT,
         ReceiverCommand::Remove { .. } => BULK_TIMEOUT,
         _ => COMMAND_TIMEOUT,
     };
@@ -269,11 +284,15 @@ async fn change_receiver<F: ReceiverFlags>(
     let receiver = find_receiver::<F>(connection, id).await?;
     let policy = networks.policy();
     let by = arguments.by.operator_or_uid()?;
-    let Changed { redirected, .. } = connection
-        .run_with_retry(async |connection| {
+    let Changed { redirected, .. } = loop {
+        let changing = connection.run_with_retry(async |connection| {
             receivers::change(&F::Kind::default(), connection, &receiver, &change, &policy, &by).await
-        })
-        .await?;
+        });
+        match changing.await {
+            Err(ReceiverError::Unconfirmed(access)) => arguments.flags.confirm(&mut change.settings, access).await?,
+            changed => break changed?,
+        }
+    };
 
     print_stderr(format!("changed {} {}", F::Kind::NOUN, format_shell_argument::<F>(connection, &receiver).await));
     networks.reminder(arguments.url.as_deref()).into_iter().for_each(print_stderr);
@@ -339,7 +358,7 @@ async fn release_receiver<F: ReceiverFlags>(
         false => format!("{noun} {name} is not held"),
     });
 
-    report_remaining_hold(connection, channel, &receiver.id).await.map_err(query_failure("reading the hold"))?;
+    report_remaining_holds(connection, channel, &[&receiver.id]).await.map_err(query_failure("reading the hold"))?;
     report_held_channels(connection, Some(channel.as_str())).await?;
     warn_of_old_url::<F>(connection, &receiver.id).await?;
     Ok(String::new())
@@ -356,7 +375,7 @@ async fn remove_receiver<F: ReceiverFlags>(
     let mut cancelled_before = 0;
     let removed = connection
         .run_with_retry(async |connection| {
-            receivers::prepare_removal(connection, &receiver, &mut cancelled_before).await?;
+            prepare_removal(connection, &receiver, &mut cancelled_before).await?;
             receivers::remove(kind, connection, &receiver, &by).await
         })
         .await;
@@ -390,7 +409,7 @@ fn describe_receiver<F: ReceiverFlags>(Receiver { id, name, .. }: &Receiver) -> 
 /// Says so if unfinished deliveries of a receiver keep an earlier URL.
 pub(super) async fn warn_of_old_url<F: ReceiverFlags>(connection: &mut PgConnection, id: &str) -> Result<(), Failure> {
     let receiver = find_receiver::<F>(connection, id).await?;
-    let left = receivers::at_old_url(connection, &receiver).await.map_err(query_failure("counting its deliveries"))?;
+    let left = at_old_url(connection, &receiver).await.map_err(query_failure("counting its deliveries"))?;
     if left > 0 {
         let redirect = format!(
             "`postrider {} set {} --redirect-waiting`",

@@ -1,17 +1,19 @@
 //! `postrider streams`: manages the streams that send security events to receivers.
 
 use clap::{Args, Subcommand};
+use postrider::actors::Reason;
 use postrider::channels::ssf::{StreamDetails, StreamSettings, StreamStatus, Streams, SubjectClaim, SubjectFormat};
 use postrider::identity::{self, ActError, StreamId};
 use postrider::internal::history::store_stream_status_change;
+use postrider::internal::shorten_backlog;
 use postrider::keys::secrets::SecretRef;
 use postrider::keys::signing::SigningAlgorithm;
 use postrider::queue::Operator;
 use sqlx::{Connection, PgConnection};
 
-use super::receivers::{self, ReceiverCommand, ReceiverFlags, TIMEOUT_HINT, not_found_failure};
+use super::receivers::{self, ReceiverCommand, ReceiverFlags, not_found_failure};
 use crate::arguments::GlobalArguments;
-use crate::connection::{query_failure, with_connection};
+use crate::connection::{BULK_TIMEOUT, TIMEOUT_HINT, query_failure, with_connection, with_connection_within};
 use crate::failure::{Exit, Failure};
 use crate::operator::OperatorArgument;
 use crate::stderr::print_stderr;
@@ -128,7 +130,22 @@ pub(crate) async fn run(global: &GlobalArguments, command: &StreamsCommand) -> R
         StreamsCommand::Disable(change) => (&change.id, change.to_action(StreamStatus::Disabled)?),
         StreamsCommand::Verify { id, state } => (id, StreamAction::Verify { state: state.as_deref() }),
     };
+
+    if matches!(command, StreamsCommand::Disable(_)) {
+        let work = async |connection: &mut PgConnection| prepare_disabling(connection, id).await;
+        with_connection_within(BULK_TIMEOUT, global, TIMEOUT_HINT, work).await?;
+    }
     with_connection(global, TIMEOUT_HINT, async |connection| apply_action(connection, id, action).await).await
+}
+
+/// Cancels most of a long backlog beforehand, because hosts wait for the keys that the change of status locks.
+async fn prepare_disabling(connection: &mut PgConnection, id: &str) -> Result<(), Failure> {
+    let receiver = receivers::find_receiver::<StreamFlags>(connection, id).await?;
+    let mut cancelled = 0;
+    let shortened = shorten_backlog(connection, &receiver, Reason::ReceiverDisabled, &mut cancelled).await;
+
+    let advice = format!("{cancelled} events were cancelled, but the stream keeps its status; run the command again");
+    shortened.map_err(|error| query_failure("cancelling the stream's backlog")(error).advise(advice))
 }
 
 async fn apply_action(connection: &mut PgConnection, id: &str, action: StreamAction<'_>) -> Result<String, Failure> {

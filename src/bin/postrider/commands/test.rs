@@ -4,20 +4,20 @@ use std::time::Duration;
 
 use clap::Subcommand;
 use postrider::Settings;
-use postrider::channels::how_to_serve;
 use postrider::channels::{logout, mail};
 use postrider::internal::checks::direct_mail;
-use postrider::internal::diagnosis::{diagnose, how_to_read_refusal, split_advice};
-use postrider::queue::messages::error_in_words;
-use postrider::queue::{self, Operator, declared};
+use postrider::internal::diagnosis::{diagnose, how_to_read_refusal, how_to_serve, split_advice};
+use postrider::internal::messages::error_in_words;
+use postrider::internal::{TEST_PAGE, declared};
+use postrider::queue::{self, Operator};
 use postrider::receivers::{self, ReceiverError, Tested};
 use postrider_actors::{DeliveryId, Reason};
 use sqlx::PgConnection;
 
-use super::receivers::{TIMEOUT_HINT, test_receiver};
+use super::receivers::test_receiver;
 use super::webhooks::EndpointFlags;
 use crate::arguments::GlobalArguments;
-use crate::connection::{COMMAND_TIMEOUT, ReconnectingSession, query_failure, with_locking_session};
+use crate::connection::{COMMAND_TIMEOUT, ReconnectingSession, TIMEOUT_HINT, query_failure, with_locking_session};
 use crate::dev_mark::{ServedBy, served_by};
 use crate::failure::{Exit, Failure};
 use crate::stderr::print_stderr;
@@ -33,7 +33,7 @@ pub(crate) enum TestCommand {
         #[arg(long, value_name = "ADDRESS")]
         to: String,
         /// The page that the message links to.
-        #[arg(long, env = "POSTRIDER_PAGES", value_name = "URL", default_value = mail::TEST_PAGE)]
+        #[arg(long, env = "POSTRIDER_PAGES", value_name = "URL", default_value = TEST_PAGE)]
         page: String,
         /// Send from this process, once through each relay, and print the replies. Takes the settings of serve.
         #[arg(long)]

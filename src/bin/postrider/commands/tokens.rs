@@ -8,9 +8,8 @@ use postrider::web::api::tokens::{self, Permission, Scope, Token, TokenError};
 use sqlx::PgConnection;
 
 use super::deliveries::table::{Column, Table};
-use super::receivers::TIMEOUT_HINT;
 use crate::arguments::GlobalArguments;
-use crate::connection::{query_failure, with_connection};
+use crate::connection::{TIMEOUT_HINT, query_failure, with_connection};
 use crate::failure::{Exit, Failure};
 use crate::json::to_json;
 use crate::operator::OperatorArgument;

@@ -3,25 +3,14 @@
 pub(crate) use postrider::internal::DEMO_NAME_PREFIX;
 use sqlx::{AssertSqlSafe, PgConnection};
 
-/// The condition that the delivery `d` is an e-mail of an earlier demo. Up to 0.8.0, each demo deleted the accounts
-/// that the one before wrote to, so only its kind and time identify their mail.
-pub(crate) const EARLIER_DEMO_MAIL_SQL: &str = "d.channel in ('email', 'announcement')
-    and d.payload #>> '{message,kind}' is distinct from 'mail'
-    and exists (select from postrider_identity.oidc_clients c
-                 where starts_with(c.id, $1)
-                   and d.created_at between c.created_at and c.created_at + interval '10 minutes')";
-
-/// The condition that the client `c` was added after the last start of any process.
-const ADDED_AFTER_LAST_START_SQL: &str = "c.created_at > (select max(declared_at) from postrider.channels)";
-
 /// Names the data of another program that the demo would send, or send to.
 pub(super) async fn find_foreign_data(connection: &mut PgConnection) -> Result<Option<&'static str>, sqlx::Error> {
     if !has_table(connection, "postrider.deliveries").await? {
         return Ok(None);
     }
-    let owned_by_demo = owned_by_demo_sql(connection).await?;
-    let pending = format!("d where d.status = 'pending' and not ({owned_by_demo})");
-    let endpoints = format!("where id::text not in ({})", demo_owners_sql(connection).await?);
+    let owners = demo_owners_sql(connection).await?;
+    let pending = format!("d where d.status = 'pending' and not (starts_with(d.owner, $1) or d.owner in ({owners}))");
+    let endpoints = format!("where id::text not in ({owners})");
     let kinds = [
         ("pending deliveries", "postrider.deliveries", pending.as_str()),
         ("active accounts", "postrider_identity.accounts", "where state = 'active' and not starts_with(handle, $1)"),
@@ -41,32 +30,8 @@ pub(super) async fn has_demo_run(connection: &mut PgConnection) -> Result<bool, 
 
 /// Whether a demo's clients followed the last start of any process. The mark is then a demo's, and not that of `dev`.
 pub(crate) async fn was_demo_started_last(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
-    let clients = format!("c where starts_with(c.id, $1) and {ADDED_AFTER_LAST_START_SQL}");
-    has_row(connection, "postrider_identity.oidc_clients", &clients).await
-}
-
-/// Up to 0.8.0, the demo did not mark its database, and so looks like a real service.
-/// Only the stored rows tell the two apart.
-pub(super) async fn has_only_unmarked_demos(connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
-    let mut clients = "c where starts_with(c.id, $1)".to_owned();
-    if has_table(connection, "postrider.channels").await? {
-        // On a marked database, the last start counts as a demo's only if the demo's clients followed it.
-        clients += &format!(
-            " and ((select to_jsonb(k) ->> 'dev_started_at' from postrider.compatibility k) is null
-                   or {ADDED_AFTER_LAST_START_SQL})"
-        );
-    }
-    if !has_row(connection, "postrider_identity.oidc_clients", &clients).await? {
-        return Ok(false);
-    }
-    let owned_by_demo = owned_by_demo_sql(connection).await?;
-    let foreign = format!("d where not ({owned_by_demo}) and not ({EARLIER_DEMO_MAIL_SQL})");
-    Ok(!has_row(connection, "postrider.deliveries", &foreign).await?)
-}
-
-/// The condition that the delivery `d` is for a client, an account or an endpoint of a demo.
-async fn owned_by_demo_sql(connection: &mut PgConnection) -> Result<String, sqlx::Error> {
-    Ok(format!("starts_with(d.owner, $1) or d.owner in ({})", demo_owners_sql(connection).await?))
+    let clients = "c where starts_with(c.id, $1) and c.created_at > (select max(declared_at) from postrider.channels)";
+    has_row(connection, "postrider_identity.oidc_clients", clients).await
 }
 
 /// The ids of all demos' accounts and receivers. A client may be missing, but its id has the prefix.

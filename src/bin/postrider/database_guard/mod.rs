@@ -12,15 +12,15 @@ use postrider::queue::replicas;
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{Connection, PgConnection};
 
-pub(crate) use self::demo_data::{DEMO_NAME_PREFIX, EARLIER_DEMO_MAIL_SQL, demo_owners, was_demo_started_last};
-use self::demo_data::{find_foreign_data, has_demo_run, has_only_unmarked_demos};
+pub(crate) use self::demo_data::{DEMO_NAME_PREFIX, demo_owners, was_demo_started_last};
+use self::demo_data::{find_foreign_data, has_demo_run};
 use crate::connection::{ConnectAttempts, connect, query_failure};
 use crate::database::CommandDatabase;
 use crate::dev_mark::{ServedBy, mark_as_dev, mark_as_service, served_by};
 use crate::failure::{Exit, Failure};
 
 /// The advisory locks of a running `dev` and demo. Each key is the command's name in ASCII.
-/// Earlier releases take these locks too.
+/// Release 0.11.0 takes these locks too.
 const DEV_LOCK_KEY: i64 = 0x64_6576;
 const DEMO_LOCK_KEY: i64 = 0x6465_6d6f;
 /// Longer than a start takes. If this process dies meanwhile, its next start still knows the database as its own.
@@ -144,15 +144,14 @@ impl DatabaseGuard {
             GuardedCommand::Dev { take_over: false } => Err(refusal("`dev` would catch its messages")
                 .advise("if the database is a copy or your own, pass --take-over")),
             GuardedCommand::Dev { take_over: true } => {
-                // The schema of an older release has no list of replicas.
+                // The database is not migrated yet, so it may lack the list of replicas.
                 if replicas(connection).await.is_ok_and(|running| running.iter().next().is_some()) {
                     return Err(refusal("it is still running, so --take-over does not apply"));
                 }
                 Ok(())
             }
             GuardedCommand::Demo { is_in_own_folder, .. } => {
-                let was_demo = is_in_own_folder || has_only_unmarked_demos(connection).await.map_err(&failed)?;
-                if !was_demo || has_other_sender(connection, &built_in()).await.map_err(&failed)? {
+                if !is_in_own_folder || has_other_sender(connection, &built_in()).await.map_err(&failed)? {
                     return Err(refusal("the demo would take its messages"));
                 }
                 Ok(())

@@ -4,11 +4,11 @@ use chrono::{DateTime, Utc};
 use postrider::internal::{TEST_SUBJECT, purge_owners};
 use postrider::queue::{OperateError, Operator, cancel, release, release_channel};
 use postrider_actors::{ChannelName, DeliveryId};
-use sqlx::{AssertSqlSafe, Connection, PgConnection};
+use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
 
 use super::Result;
-use crate::database_guard::{DEMO_NAME_PREFIX, EARLIER_DEMO_MAIL_SQL, demo_owners};
+use crate::database_guard::{DEMO_NAME_PREFIX, demo_owners};
 
 const DEMO_CHANNELS: [&str; 4] = ["announcement", "backchannel_logout", "email", "webhook"];
 
@@ -97,7 +97,7 @@ pub(super) async fn clean_up(connection: &mut PgConnection, is_in_own_folder: bo
     release_holds(connection, author_prefix).await?;
 
     let mut transaction = connection.begin().await?;
-    let owners = find_earlier_owners(&mut transaction, is_in_own_folder).await?;
+    let owners = find_earlier_owners(&mut transaction).await?;
     let mut deleted = 0;
     for channel in DEMO_CHANNELS {
         deleted += purge_owners(&mut transaction, &channel.parse()?, &owners).await?;
@@ -133,19 +133,14 @@ pub(super) async fn clean_up(connection: &mut PgConnection, is_in_own_folder: bo
     Ok(deleted)
 }
 
-/// Mail without an account is only probably a demo's, so it stays in a database that other programs may use.
-async fn find_earlier_owners(connection: &mut PgConnection, is_in_own_folder: bool) -> sqlx::Result<Vec<String>> {
-    let query = format!(
+async fn find_earlier_owners(connection: &mut PgConnection) -> sqlx::Result<Vec<String>> {
+    let query = sqlx::query_scalar(
         "select unnest($2::text[])
           union
          select c.id from postrider_identity.oidc_clients c where starts_with(c.id, $1)
           union
-         select d.owner from postrider.deliveries d
-          where starts_with(d.owner, $1)
-             or ($3 and d.owner not in (select a.id::text from postrider_identity.accounts a)
-                    and {EARLIER_DEMO_MAIL_SQL})"
+         select d.owner from postrider.deliveries d where starts_with(d.owner, $1)",
     );
     let known = demo_owners(connection).await?;
-    let query = sqlx::query_scalar(AssertSqlSafe(query)).bind(DEMO_NAME_PREFIX).bind(known).bind(is_in_own_folder);
-    query.fetch_all(connection).await
+    query.bind(DEMO_NAME_PREFIX).bind(known).fetch_all(connection).await
 }

@@ -4,9 +4,10 @@ use aws_lc_rs::hmac;
 use axum::http::StatusCode;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use postrider::channels::webhook::{NewEndpoint, WebhookKey, add_endpoint, endpoint, send};
+use postrider::channels::webhook::{EndpointId, EndpointSettings, Endpoints, WebhookKey, endpoint, send};
 use postrider::keys::link_key::LinkKey;
 use postrider::local::https::{Answer, Receiver, Request};
+use postrider::receivers::ReceiverKind;
 use postrider::{Key, Settings};
 use serde_json::{Value, json};
 use sqlx::Connection;
@@ -45,15 +46,13 @@ impl WebhookDemo {
         });
         let receiver = receiver.await?;
 
-        let new_endpoint = NewEndpoint {
-            owner: &customer,
-            url: &receiver.url("/events"),
-            event_types: &["user.*".to_owned()],
-            description: "",
-            is_ordered: true,
-            per_second: None,
-        };
-        let id = add_endpoint(&mut demo.connection, &new_endpoint, &policy_allowing([127, 0, 0, 1])).await?;
+        let mut settings = EndpointSettings::default();
+        settings.customer = Some(customer.clone());
+        settings.event_types = Some(vec!["user.*".to_owned()]);
+        settings.is_ordered = Some(true);
+        let url = receiver.url("/events");
+        let policy = policy_allowing([127, 0, 0, 1]);
+        let id = EndpointId(Endpoints.insert(&mut demo.connection, Some(&url), &settings, &policy).await?.parse()?);
         let added = endpoint(&mut demo.connection, id).await?.ok_or("the endpoint was removed")?;
         let secret = self.key.secret(id, added.generation).to_text();
 

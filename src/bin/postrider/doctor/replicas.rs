@@ -1,9 +1,9 @@
 //! Checks that the running replicas agree with each other, can use the database, and send what is due. It also warns of
 //! unhealthy actors and of silent replicas.
 
-use postrider::channels::next_step;
-use postrider::internal::diagnosis::{Severity, StatusReport, read_status};
-use postrider::queue::{ProblemState, replicas, replicas_in_trouble};
+use postrider::internal::diagnosis::{Severity, StatusReport, next_step, read_status};
+use postrider::internal::inspect::replicas_in_trouble;
+use postrider::queue::{ProblemState, replicas};
 use sqlx::PgConnection;
 
 use super::check::CheckResult;

@@ -1,7 +1,7 @@
 //! Checks that a replica can open the sealed mail that waits.
 
 use postrider::Settings;
-use postrider::channels::mail::{NeededKey, needed_keys};
+use postrider::internal::{NeededKey, needed_keys};
 use sqlx::PgConnection;
 
 use super::check::CheckResult;

@@ -9,7 +9,8 @@ use std::sync::OnceLock;
 
 use clap::Command;
 use clap::builder::Resettable;
-use postrider::keys::text_file::{self, SMALL};
+use postrider::internal::text_file::{self, SMALL};
+use postrider::keys::text_file::shown;
 
 use super::clean::{clean_variable_value, unquote};
 use super::warnings::{self, SECRET_VARIABLE_PREFIX, VARIABLE_PREFIX};
@@ -23,7 +24,7 @@ static VARIABLES_COPIED_FROM_FILE: OnceLock<HashSet<String>> = OnceLock::new();
 /// A line that cannot be used.
 #[derive(Debug, PartialEq, thiserror::Error)]
 enum ParseLineError {
-    #[error("line {0} is not NAME=value")]
+    #[error("line {0} is not NAME=value with a name of letters, digits and _")]
     NoName(usize),
     #[error("line {0} sets {1}, which is no setting of Postrider")]
     Unknown(usize, String),
@@ -61,7 +62,7 @@ pub(super) fn apply_as_defaults(
     secrets: SecretLinePolicy,
 ) -> Result<(Command, AppliedSettingsFile), Failure> {
     let refused = || {
-        let message = format!("cannot use the settings file {}", text_file::shown(path).display());
+        let message = format!("cannot use the settings file {}", shown(path).display());
         Failure::new(Exit::Usage, message)
             .advise("write a line such as POSTRIDER_LISTEN=127.0.0.1:8642 for each setting")
     };
@@ -148,13 +149,10 @@ fn parse(text: &str, known: &[String], secrets: SecretLinePolicy) -> Result<Pars
     Ok(settings)
 }
 
-/// The variable that the text before `=` stands for, in any case and after a shell's `export` or `set`.
+/// The variable that the text before `=` stands for, in any case and after a shell's `export`.
 fn parse_variable_name(text: &str) -> Option<String> {
-    let name = match *text.split_whitespace().collect::<Vec<_>>() {
-        [name] | ["export" | "set", name] => name.trim_start_matches('-').replace(['-', '.'], "_"),
-        _ => return None,
-    };
-    let is_name = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+    let ([name] | ["export", name]) = *text.split_whitespace().collect::<Vec<_>>() else { return None };
+    let is_name = name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
     is_name.then(|| name.to_ascii_uppercase())
 }
 
@@ -204,7 +202,6 @@ mod tests {
             "# a\n; b\n\nexport POSTRIDER_NAME = Old Mill\nOTHER=a=b",
             "export\tPOSTRIDER_NAME='Old Mill'",
             "postrider_name=Old Mill",
-            "postrider-name=Old Mill",
             "POSTRIDER_NAME=Old Mill # a comment",
             "POSTRIDER_NAME=\"Old Mill\" #it's a comment",
             "POSTRIDER_NAME=Old\\\n  Mill",
@@ -225,11 +222,13 @@ mod tests {
             ("POSTRIDER_NAME=\"Mill", "[\"Mill] line 1 sets POSTRIDER_NAME, and its quote"),
             ("POSTRIDER_NAME=${MILL}", "[${MILL}] line 1 sets POSTRIDER_NAME, and its $"),
             ("POSTRIDER_NAME=a\nPOSTRIDER_NAME=b", "[b] line 2 sets POSTRIDER_NAME, which replaces"),
-            ("--name=hunter2", "[unset] line 1 sets NAME, which is ignored; did you mean POSTRIDER_NAME?"),
+            ("name=hunter2", "[unset] line 1 sets NAME, which is ignored; did you mean POSTRIDER_NAME?"),
             ("POSTRIDR_NAME=hunter2", "[unset] line 1 sets POSTRIDR_NAME, which is ignored"),
             ("PGSSLPASSWORD=hunter2", "[unset] line 1 sets PGSSLPASSWORD, which has no effect"),
             ("OTHER=a\\\nb\nPOSTRIDER_NAME", "line 3 is not NAME=value"),
             ("POSTRIDER_NAME: https://a/?b=hunter2", "line 1 is not NAME=value"),
+            ("postrider-name=hunter2", "line 1 is not NAME=value with a name of letters, digits and _"),
+            ("set POSTRIDER_NAME=hunter2", "line 1 is not NAME=value"),
             ("postrider_nam=hunter2", "line 1 sets POSTRIDER_NAM, which is no setting"),
             ("POSTRIDER_SECRET_OKTA=hunter2", "line 1 sets POSTRIDER_SECRET_OKTA: the secret"),
         ] {

@@ -11,7 +11,7 @@ use clap::{ArgMatches, Command};
 pub(crate) use postrider::internal::settings::clean::{map_arguments, with_default};
 use postrider::internal::settings::{admin_accounts, clean, invalid_value, key_variables, secret_arguments, warnings};
 
-use self::clean::{clean_command_line, with_clean_variables};
+use self::clean::with_clean_variables;
 use self::file::SecretLinePolicy;
 use super::failure::{Exit, Failure};
 use super::or_fail::OrFail;
@@ -55,7 +55,6 @@ pub(crate) fn unreadable_default_file() -> Option<&'static str> {
 
 /// The inner error is one that clap explains by itself.
 fn parse(command: Command, argv: Vec<OsString>) -> Result<Result<ParsedArguments, clap::Error>, Failure> {
-    let argv = clean_command_line(&command, argv);
     let original_command = command.clone();
 
     let explicit_file = explicit_file_path(&argv);

@@ -1,8 +1,8 @@
 //! Draws the tree of actors as lines of text that fit the screen.
 
-use std::time::Duration;
-
+use chrono::TimeDelta;
 use postrider::internal::diagnosis::describe_error;
+use postrider::internal::messages::format_duration;
 
 use super::snapshot::{ActorJson, ChannelJson, ChannelProblem, ServeSnapshot};
 use crate::commands::deliveries::table::truncate;
@@ -92,7 +92,7 @@ fn choose_actor_filter(snapshot: &ServeSnapshot, header_rows: usize, screen_rows
 
 fn render_header(address: &str, snapshot: &ServeSnapshot) -> Vec<ScreenLine> {
     let tree = &snapshot.tree;
-    let up = format_duration(tree.uptime_seconds as f64);
+    let up = format_seconds(tree.uptime_seconds as f64);
     let state = if tree.ready { "ready" } else { "NOT READY" };
     let latency = if tree.hears_other_processes { "start at once" } else { "start up to a second later" };
     let connections = &tree.connections;
@@ -126,7 +126,7 @@ fn render_problems(problems: &[ChannelProblem]) -> Vec<ScreenLine> {
         let text = format!(
             "  {channel}: {deliveries} {} for {}{cause}",
             state.replace('_', " "),
-            format_duration(*age_seconds)
+            format_seconds(*age_seconds)
         );
         ScreenLine { text: escape_controls(&text), is_problem: true }
     };
@@ -152,7 +152,7 @@ fn render_channel(
     let rates = before.and_then(|before| snapshot.attempt_rates(before, &channel.name));
     let rate = |rate: Option<f64>| rate.map_or_else(|| "-".to_owned(), |rate| format!("{rate:.1}"));
     let pending = channel.pending.map_or_else(|| "-".to_owned(), |pending| pending.to_string());
-    let oldest = channel.oldest_pending_age_seconds.map_or_else(|| "-".to_owned(), format_duration);
+    let oldest = channel.oldest_pending_age_seconds.map_or_else(|| "-".to_owned(), format_seconds);
     let text = format!(
         "{}{pending:>8}{oldest:>8}{:>7}{:>9}",
         format_name_and_state(branch, &channel.name, &channel.state),
@@ -172,11 +172,11 @@ fn render_actor(branch: &str, actor: &ActorJson) -> ScreenLine {
         notes.push(format!("{} messages queued", actor.mailbox_depth));
     }
     if is_silent(actor) {
-        notes.push(format!("no progress for {}", format_duration(actor.since_progress_seconds)));
+        notes.push(format!("no progress for {}", format_seconds(actor.since_progress_seconds)));
     }
     if actor.restarts > 0 {
         let why = actor.last_restart.as_deref();
-        let ago = actor.since_restart_seconds.map(format_duration);
+        let ago = actor.since_restart_seconds.map(format_seconds);
         let last = [why.map(str::to_owned), ago.map(|ago| format!("{ago} ago"))];
         let last: Vec<String> = last.into_iter().flatten().collect();
         notes.push(format!("restarts: {} ({})", actor.restarts, last.join(" ")));
@@ -202,15 +202,8 @@ fn is_healthy(actor: &ActorJson) -> bool {
     actor.state == "running" && actor.restarts == 0 && !is_silent(actor)
 }
 
-/// Formats a time in its largest unit and the next smaller one.
-fn format_duration(seconds: f64) -> String {
-    let whole = Duration::from_secs_f64(seconds.clamp(0.0, 1e9)).as_secs();
-    match whole {
-        0..60 => format!("{whole}s"),
-        60..3600 => format!("{}m{:02}s", whole / 60, whole % 60),
-        3600..86_400 => format!("{}h{:02}m", whole / 3600, whole / 60 % 60),
-        _ => format!("{}d{:02}h", whole / 86_400, whole / 3600 % 24),
-    }
+fn format_seconds(seconds: f64) -> String {
+    format_duration(TimeDelta::try_seconds(seconds as i64).unwrap_or_default())
 }
 
 #[cfg(test)]
@@ -268,11 +261,11 @@ mod tests {
             lines[3..],
             [
                 "supervisor                  running",
-                "├── channel_0               running                   12   1h01m    5.0      2.5",
+                "├── channel_0               running                   12     61m    5.0      2.5",
                 "│   ├── claimer             running",
                 "│   ├── sender 0            running",
                 "│   └── sender 1            running",
-                "├── channel_1               running                   12   1h01m    5.0      2.5",
+                "├── channel_1               running                   12     61m    5.0      2.5",
                 "│   ├── claimer             running",
                 "│   ├── sender 0            running",
                 "│   └── sender 1            running",

@@ -1,5 +1,8 @@
 //! The texts of e-mails: a closed list of typed contents, each with a template in plain text and one in HTML.
 //!
+//! Most hosts do not need this module. [`Postrider::builder`] builds the renderer, and [`Settings::mail_templates`]
+//! names your own templates.
+//!
 //! The mailer passes a [`Content`] to a [`Renderer`], which turns it into a subject, a text and an HTML page under a
 //! [`Letterhead`]. The renderer cleans names and device names: control characters and bidirectional characters are
 //! removed, and no subject holds a line break (RFC 5322 2.2.3). An announcement keeps its Unicode direction marks, and
@@ -26,6 +29,9 @@
 //! assert!(rendered.text.contains("“Blue key”"));
 //! # Ok::<_, Box<dyn std::error::Error>>(())
 //! ```
+//!
+#![doc = embed_link!("Postrider::builder")]
+#![doc = embed_link!("Settings::mail_templates")]
 
 mod access;
 mod addresses;

@@ -10,23 +10,8 @@ use super::parts::MailParts;
 use crate::queue::interval_text;
 use crate::queue::record::{Refusal, Statement};
 
-const SEND_MAIL_SQL: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text], statement => case
-    when pg_catalog.to_regproc('postrider.call_with_json') is not null
-    then 'select postrider.call_with_json(''send_mail'', $1)'
-    else '
-    select to_jsonb(postrider.send_mail(
-               recipients => m.recipients, subject => m.subject, text => m.text, html => m.html, sender => m.sender,
-               reply_to => m.reply_to, headers => m.headers, template => m.template, fields => m.fields,
-               language => m.language, mime => decode(m.mime, ''base64''), sealed => decode(m.sealed, ''base64''),
-               max_age => m.max_age, dedup_key => m.dedup_key, account => m.account, delay => m.delay,
-               traceparent => m.traceparent, attachments => m.attachments, bulk => m.bulk, replace => m.replace,
-               reference => m.reference))
-      from json_to_record($1[1]::json) as m (
-               recipients text[], subject text, text text, html text, sender text, reply_to text, headers jsonb,
-               template text, fields jsonb, language text, mime text, sealed text, max_age interval, dedup_key text,
-               account text, delay interval, traceparent text, attachments jsonb, bulk boolean, replace boolean,
-               reference text)'
-    end)::pg_catalog.text as result";
+const SEND_MAIL_SQL: &str = "select postrider.try_call(parameters => array[$1::pg_catalog.text],
+    statement => 'select postrider.call_with_json(''send_mail'', $1)')::pg_catalog.text as result";
 
 /// The function's arguments, by their names. It has no `Debug`, because any of them may be secret.
 #[derive(Clone, Default, Serialize)]

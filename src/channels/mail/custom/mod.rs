@@ -75,15 +75,14 @@ struct MessageContext<'a> {
 pub(super) async fn prepare_custom_mail(transport: &MailTransport, lease: &Lease) -> Result<PreparedMail, QueueError> {
     let MailTransport { mailer, reads, file_reads, .. } = transport;
     let delivery = lease.delivery.id;
-    let delay = date_header_delay(reads, lease);
+    let delay = date_header_delay(lease);
     let Some(stored) = StoredMail::from_payload(&lease.delivery.payload) else {
         return Ok(PreparedMail::Message(Err(BuildMessageError::UnreadablePayload)));
     };
 
-    let (_, row) = reads.expiry_and_facts(lease, None);
     let body = match stored.body {
         None => None,
-        Some(id) if row.body_bytes <= MEDIUM_BODY_BYTES => reads.read_body(id).await?,
+        Some(id) if lease.facts.body_bytes <= MEDIUM_BODY_BYTES => reads.read_body(id).await?,
         Some(id) => match file_reads.read_in_turn(reads.read_body(id)).await {
             Ok(body) => body?,
             Err(error) => return Ok(PreparedMail::Message(Err(BuildMessageError::Overloaded(error)))),
@@ -135,7 +134,8 @@ fn build_message(
             let mime_start = 0;
             return context.build_from_mime(decode_base64(mime)?, mime_start);
         }
-        // An older release can retry a delivery whose content was erased. Erasing leaves at most the template's name.
+        // A replica of 0.11.0 can retry a delivery whose content was erased. Erasing leaves at most the template's
+        // name.
         (None, None, None) if stored.parts.keys().all(|name| name == "template") => return Err((&ERASED).into()),
         (None, None, None) => {
             return context.build_from_parts(
@@ -163,7 +163,7 @@ fn decode_base64(base64: &str) -> Result<Vec<u8>, BuildMessageError> {
 }
 
 fn parse_mailbox(text: &str) -> Result<Mailbox, Reason> {
-    let (name, address) = EmailAddress::parse_with_name(text)?;
+    let (name, address) = EmailAddress::parse_stored(text)?;
     Ok(Mailbox { name, address })
 }
 

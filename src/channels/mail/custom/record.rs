@@ -3,10 +3,9 @@
 use std::fmt;
 use std::time::Duration;
 
-use postrider_actors::{DeliveryId, TraceParent};
+use postrider_actors::TraceParent;
 use serde::Serialize;
 use serde_json::{Map, Value};
-use sqlx::PgConnection;
 
 use super::arguments::SendMailArguments;
 use super::parts::MailParts;
@@ -16,7 +15,7 @@ use crate::channels::mail::content::FieldValues;
 use crate::channels::mail::message::raw_mime::RawMessage;
 use crate::channels::offload::{MIN_OFFLOAD_BYTES, offload};
 use crate::keys::seal_key::SealKey;
-use crate::queue::record::{Refusal, Statement, run_or_raise};
+use crate::queue::record::{Refusal, Statement};
 
 /// The limit of `postrider.send_mail`.
 const MAX_MAIL_BYTES: usize = 16 << 20;
@@ -336,19 +335,6 @@ impl<'a> Mail<'a> {
         Self { key: Some(key), ..self }
     }
 
-    /// Records one delivery for each recipient in the caller's transaction, and returns their ids in that order.
-    ///
-    /// Prefer [`Postrider::send`](crate::Postrider::send), which seals by itself and needs fewer round trips.
-    ///
-    /// # Errors
-    /// The database refused an argument or failed. The database cannot check sealed content, so a fault in it is an
-    /// [`sqlx::Error::InvalidArgument`]. After a refusal, your transaction is still usable.
-    pub async fn send(self, connection: &mut PgConnection) -> Result<Vec<DeliveryId>, sqlx::Error> {
-        let statement =
-            self.encode(None, |mail, key| mail.into_arguments(key).map(SendMailArguments::into_statement)).await;
-        run_or_raise(connection, statement.map_err(invalid_argument_error)?).await
-    }
-
     /// Calls `encode` with the mail and its key, on another thread if the mail is large.
     pub(crate) async fn encode<T: Send + 'static>(
         self,
@@ -384,7 +370,7 @@ impl<'a> Mail<'a> {
     /// [`Statement`].
     #[cfg(feature = "http")]
     pub(crate) fn into_sealed_arguments(self, key: Option<&SealKey>) -> Result<SendMailArguments, sqlx::Error> {
-        self.into_arguments(key).map_err(invalid_argument_error)
+        self.into_arguments(key).map_err(|rule| sqlx::Error::InvalidArgument(format!("postrider: {rule}")))
     }
 
     pub(crate) fn into_statement(self, default_key: Option<&SealKey>) -> Result<Statement, Refusal> {
@@ -432,10 +418,6 @@ impl<'a> Mail<'a> {
         let sealed = key.seal(self.arguments.sender.as_deref(), &self.arguments.recipients, &plaintext);
         sealed.map_err(|_| "the operating system provides no randomness for the seal")
     }
-}
-
-fn invalid_argument_error(rule: &str) -> sqlx::Error {
-    sqlx::Error::InvalidArgument(format!("postrider: {rule}"))
 }
 
 impl fmt::Debug for Mail<'_> {

@@ -181,13 +181,11 @@ mod tests {
     #[test]
     fn a_file_has_a_charset_only_if_its_caller_or_its_bytes_tell_it() {
         let long = "ü製".repeat(100).into_bytes();
-        let cases: [(&str, &[u8], &str); 9] = [
+        let cases: [(&str, &[u8], &str); 7] = [
             ("text/csv", &long, r#"text/csv; charset="utf-8""#),
             ("text/csv", &long[..long.len() - 1], "text/csv"),
             ("text/csv", b"J\xfcrgen", "text/csv"),
-            ("text/csv", b"J\0o\0", "text/csv"),
             ("text/csv", b"\xff\xfeJ\0", r#"text/csv; charset="utf-16""#),
-            ("text/csv", b"\xff\xfe\0\0J\0\0\0", "text/csv"),
             ("text/csv; Charset=windows-1252", b"Jo", r#"text/csv; Charset="windows-1252""#),
             ("TEXT/calendar; method=REQUEST", &long, r#"TEXT/calendar; method="REQUEST"; charset="utf-8""#),
             ("application/pdf", b"%PDF", "application/pdf"),

@@ -60,7 +60,6 @@ fn value_start_column(name: &str) -> usize {
 ///
 /// # Errors
 /// [`ComposeError::HeaderText`] if it holds a control character or a line break of any script.
-#[doc(hidden)]
 pub fn check_header_text(text: &str) -> Result<(), ComposeError> {
     if text.chars().any(is_control_or_line_break) { Err(ComposeError::HeaderText) } else { Ok(()) }
 }

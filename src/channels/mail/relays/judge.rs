@@ -3,7 +3,7 @@
 //! to the next relay.
 
 use mail_send::Error;
-use postrider_actors::{Outcome, Reason, ReplyCode};
+use postrider_actors::{Reason, ReplyCode};
 
 use super::hint::RefusalHint;
 use super::limit::RelayLimit;
@@ -13,7 +13,7 @@ use crate::model::cause::{ErrorCause, FaultScope};
 use crate::model::diagnosis::AttemptError;
 use crate::outbound::connect::is_tls_error;
 
-/// The point that an attempt had reached.
+/// The point that an attempt had reached. No public function takes or returns one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
     /// Before MAIL. A reply is about the relay or this client, never about the message.
@@ -96,6 +96,7 @@ impl RelaySendError {
 
         let cause = match (step, reason) {
             // The kind already names the cause.
+            (_, Reason::Declared(_)) => None,
             (_, Reason::Code(code)) if code.kind().is_some() => None,
             (SmtpStep::Login, Reason::Code(code)) if code.get() >= 500 => Some(ErrorCause::LoginRefused),
             (SmtpStep::Greeting | SmtpStep::Login, Reason::Code(_)) => Some(ErrorCause::SessionRefused),
@@ -244,19 +245,6 @@ impl RelaySendError {
     }
 }
 
-/// Judges a refusal or a failure by its basic code alone (RFC 5321 4.2.1, 4.2.4.2; RFC 4954 6 for 530, 534 and 535,
-/// which are about the login). [`Smtp`](super::Smtp) also weighs the step, and the replies to other mail.
-///
-/// A 5xx at MAIL or later fails, except for those three codes. Everything else may pass by itself and is retried: a
-/// 4xx, a timeout, a connection, TLS or protocol error, and any refusal before MAIL.
-#[doc(hidden)]
-pub const fn judge(stage: Stage, reason: Reason) -> Outcome {
-    match (stage, reason) {
-        (Stage::Envelope | Stage::Data, Reason::Code(code)) if is_permanent_code(code) => Outcome::failed(reason),
-        _ => Outcome::retry(reason),
-    }
-}
-
 const fn is_permanent_code(code: ReplyCode) -> bool {
     matches!(code.get(), 500..=599) && !is_auth_failure(code)
 }
@@ -270,6 +258,7 @@ const fn is_auth_failure(code: ReplyCode) -> bool {
 pub(super) const fn is_session_failure(reason: Reason) -> bool {
     match reason {
         Reason::Code(code) => code.get() == 421 || is_auth_failure(code),
+        Reason::Declared(_) => false,
         _ => true,
     }
 }

@@ -39,7 +39,7 @@ mod wire;
 pub(crate) use self::api::{KeyStatus, example_url};
 pub(crate) use self::budget::OWN_BULK_CONNECTIONS;
 pub use self::config::{ConnectionLimits, SmtpConfig, SmtpSetupError, StageTimeouts};
-pub use self::judge::{Stage, judge};
+pub use self::judge::Stage;
 #[cfg(feature = "embed")]
 pub(crate) use self::options::{BulkOption, find_option_error};
 pub use self::relay::{MAX_CREDENTIAL_BYTES, Relay, RelayError, Security};

@@ -23,7 +23,7 @@ use super::timing::MailProfile;
 use crate::channels::mail::Message;
 use crate::model::cause::ErrorCause;
 use crate::model::error_kinds::{BULK_LIMIT, RELAY_BUSY};
-use crate::model::receipt::{ProviderMessageId, Receipt};
+use crate::model::receipt::ProviderMessageId;
 use crate::outbound::set_receipt;
 use crate::queue::{MEDIUM_BODY_BYTES, READ_RETRY_DELAY};
 use crate::telemetry::metrics::{self, RelayList};
@@ -391,7 +391,7 @@ impl RelayAttempt<'_> {
         provider_message_id: Option<ProviderMessageId>,
         began: Instant,
     ) -> OfferOutcome {
-        set_receipt(Receipt { relay: self.smtp.relays[self.relay].to_string(), provider_message_id });
+        set_receipt(self.smtp.relays[self.relay].to_string(), provider_message_id);
         guard.budget.admission().observe_acceptance(&guard.ticket);
         guard.budget.refusals().observe_acceptance(&self.mail, began);
         self.smtp.relay_order.mark_healthy(self.relay);
@@ -439,7 +439,11 @@ impl RelayAttempt<'_> {
         }
 
         error.cause = error.cause.or_else(|| infer_cause(error, blame));
-        let verdict = error.verdict(blame);
+        let may_be_due_to_loans = guard.budget.admission().loans.may_have_caused(error, Instant::now());
+        let verdict = match error.verdict(blame) {
+            RefusalVerdict::Bounce if may_be_due_to_loans => RefusalVerdict::Retry,
+            verdict => verdict,
+        };
         self.demote_relay_if_at_fault(error, blame, verdict);
 
         let wait = self.deadline.context.info().throttled_delay();

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
+use postrider_actors::internal::with_own_report;
 use postrider_actors::{Outcome, Reason};
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
@@ -29,7 +30,7 @@ use super::wire;
 use crate::channels::mail::Message;
 use crate::model::cause::ErrorCause;
 use crate::model::error_kinds::NO_STARTTLS;
-use crate::outbound::{NameFiles, set_last_cause, tls, track_last_request};
+use crate::outbound::{NameFiles, set_last_cause, tls};
 use crate::telemetry::metrics::{self, RelayList};
 
 /// A mail that waits no longer than this for its turn at one relay skips the relays that have just failed.
@@ -38,7 +39,11 @@ const MAX_WAIT_TO_SKIP_FAILED_RELAYS: Duration = Duration::from_secs(60);
 /// Hands messages to relays. Make one, and give each channel a clone: clones share their connections and each relay's
 /// limits. Create and use it within one tokio runtime.
 ///
+/// Most hosts never build one, because [`Postrider::builder`] does.
+///
 /// See [the module](crate::channels::mail::smtp) for its guarantees.
+///
+#[doc = embed_link!("Postrider::builder")]
 #[derive(Clone)]
 pub struct Smtp {
     pub(super) relays: Vec<Relay>,
@@ -288,7 +293,7 @@ impl Smtp {
         let mut results = Vec::with_capacity(self.relays.len());
         for relay in &self.relays {
             let checking = RelaySession::check(&self.connector, relay, Instant::now() + self.total_timeout);
-            let (checked, _) = track_last_request(checking).await;
+            let (checked, _) = with_own_report(checking).await;
             let usable = match checked {
                 Ok(status) => Ok(status),
                 Err(error) if error.cause == Some(ErrorCause::NoStartTls) => {

@@ -21,8 +21,21 @@ const USER_NAME_ATTRIBUTE: &str = Subject::ANY_USER.name_attribute();
 struct AttributeMismatch {
     kind: &'static str,
     attribute: String,
-    /// The path that is absent. `None` if a value is wrong.
-    absent: Option<String>,
+    difference: Difference,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Difference {
+    WrongValue,
+    Absent { path: String },
+}
+
+/// What one resource shows of one attribute.
+#[derive(Default)]
+struct AttributeComparison {
+    differences: Vec<Difference>,
+    /// The paths at which the resource has a value, so the destination supports them.
+    shown_paths: Vec<String>,
 }
 
 #[derive(Default)]
@@ -43,11 +56,15 @@ impl AttributeComparer {
         let kind = content.subject.kind();
         let mut indices = Vec::new();
         for (attribute, value) in content.attributes() {
-            if attribute == USER_NAME_ATTRIBUTE && takes_address_as_name(content, remote) {
+            let keeps_name = attribute == USER_NAME_ATTRIBUTE && takes_address_as_name(content, remote);
+            if keeps_name || !content.manages(attribute) {
                 continue;
             }
-            for absent in self.compare_attribute(content.subject, attribute, value, remote) {
-                let mismatch = AttributeMismatch { kind, attribute: attribute.clone(), absent };
+
+            let AttributeComparison { differences, shown_paths } = compare_attribute(attribute, value, remote);
+            self.seen_paths.extend(shown_paths.into_iter().map(|path| (kind, path)));
+            for difference in differences {
+                let mismatch = AttributeMismatch { kind, attribute: attribute.clone(), difference };
                 indices.push(self.mismatches.iter().position(|known| *known == mismatch).unwrap_or_else(|| {
                     self.mismatches.push(mismatch);
                     self.mismatches.len() - 1
@@ -72,10 +89,12 @@ impl AttributeComparer {
     pub(super) fn take_differing(&mut self, subject: Subject) -> Vec<String> {
         let mut differing = Vec::new();
         for index in self.by_subject.remove(&subject.id()).unwrap_or_default() {
-            let AttributeMismatch { kind, attribute, absent } = &self.mismatches[index];
-            match absent.clone().map(|path| (*kind, path)).filter(|path| !self.seen_paths.contains(path)) {
-                Some(path) => *self.unseen_paths.entry(path).or_default() += 1,
-                None => differing.push(attribute.clone()),
+            let AttributeMismatch { kind, attribute, difference } = &self.mismatches[index];
+            match difference {
+                Difference::Absent { path } if !self.seen_paths.contains(&(*kind, path.clone())) => {
+                    *self.unseen_paths.entry((*kind, path.clone())).or_default() += 1;
+                }
+                Difference::Absent { .. } | Difference::WrongValue => differing.push(attribute.clone()),
             }
         }
         differing.dedup();
@@ -89,58 +108,60 @@ impl AttributeComparer {
             count: *count,
         })
     }
+}
 
-    /// Returns the mismatches: `None` for each wrong value, and the path for each absent value. Values that other
-    /// clients have added beside the managed ones do not count, such as `name.middleName`.
-    fn compare_attribute(
-        &mut self,
-        subject: Subject,
-        attribute: &str,
-        value: &Value,
-        remote: &Resource,
-    ) -> Vec<Option<String>> {
-        let kind = subject.kind();
-        if is_empty(value) {
-            let name = attribute.to_lowercase();
-            let is_below =
-                |path: &str| path.strip_prefix(&name).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
-            let has_remote_value = remote.attributes.iter().any(|(path, _)| is_below(path));
-            return if has_remote_value { vec![None] } else { Vec::new() };
-        }
-        if attribute == "emails"
-            && let Some(emails) = value.as_array()
-        {
-            self.seen_paths.extend((1..=remote.emails.len()).map(|count| (kind, email_count_label(count))));
-            return compare_emails(emails, remote).into_iter().collect();
-        }
-
-        let wanted = FlatAttributes::from_json(attribute, value);
-        let mut paths: Vec<&str> = wanted.iter().map(|(path, _)| path).collect();
-        paths.sort_unstable();
-        paths.dedup();
-
-        let mut mismatches = Vec::new();
-        for path in paths {
-            let mut ours = wanted.values_at(path);
-            let mut theirs = remote.attributes.values_at(path);
-            // An absent `primary` is false (RFC 7643 2.4).
-            if path.ends_with(".primary") {
-                [&mut ours, &mut theirs].into_iter().for_each(|marks| marks.retain(|mark| *mark == "true"));
-            }
-            let is_same = match (ours.as_slice(), theirs.as_slice()) {
-                ([ours], [theirs]) if attribute == USER_NAME_ATTRIBUTE => ours.to_lowercase() == theirs.to_lowercase(),
-                _ => ours == theirs,
-            };
-
-            if !theirs.is_empty() {
-                self.seen_paths.insert((kind, path.to_owned()));
-            }
-            if !is_same {
-                mismatches.push(theirs.is_empty().then(|| path.to_owned()));
-            }
-        }
-        mismatches
+fn compare_attribute(attribute: &str, value: &Value, remote: &Resource) -> AttributeComparison {
+    if is_empty(value) {
+        let differences = Vec::from_iter(has_value_below(remote, attribute).then_some(Difference::WrongValue));
+        return AttributeComparison { differences, shown_paths: Vec::new() };
     }
+
+    match value.as_array() {
+        Some(emails) if attribute == "emails" => AttributeComparison {
+            differences: Vec::from_iter(compare_emails(emails, remote)),
+            shown_paths: (1..=remote.emails.len()).map(email_count_label).collect(),
+        },
+        _ => compare_paths(attribute, value, remote),
+    }
+}
+
+fn has_value_below(remote: &Resource, attribute: &str) -> bool {
+    let name = attribute.to_lowercase();
+    let is_below = |path: &str| path.strip_prefix(&name).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
+    remote.attributes.iter().any(|(path, _)| is_below(path))
+}
+
+/// Values that other clients have added beside the managed ones do not count, such as `name.middleName`.
+fn compare_paths(attribute: &str, value: &Value, remote: &Resource) -> AttributeComparison {
+    let wanted = FlatAttributes::from_json(attribute, value);
+    let mut paths: Vec<&str> = wanted.iter().map(|(path, _)| path).collect();
+    paths.sort_unstable();
+    paths.dedup();
+
+    let mut comparison = AttributeComparison::default();
+    for path in paths {
+        let mut ours = wanted.values_at(path);
+        let mut theirs = remote.attributes.values_at(path);
+        // An absent `primary` is false (RFC 7643 2.4).
+        if path.ends_with(".primary") {
+            ours.retain(|mark| *mark == "true");
+            theirs.retain(|mark| *mark == "true");
+        }
+        let is_same = match (ours.as_slice(), theirs.as_slice()) {
+            ([ours], [theirs]) if attribute == USER_NAME_ATTRIBUTE => ours.to_lowercase() == theirs.to_lowercase(),
+            _ => ours == theirs,
+        };
+
+        if !theirs.is_empty() {
+            comparison.shown_paths.push(path.to_owned());
+        }
+        if !is_same {
+            let difference =
+                if theirs.is_empty() { Difference::Absent { path: path.to_owned() } } else { Difference::WrongValue };
+            comparison.differences.push(difference);
+        }
+    }
+    comparison
 }
 
 /// Whether the destination keeps the user's address in `userName`, so that the host's name would overwrite it. The
@@ -153,19 +174,22 @@ fn takes_address_as_name(content: &DesiredResource, remote: &Resource) -> bool {
 }
 
 /// Compares addresses without case. A destination that refuses so many has been sent only the primary one.
-fn compare_emails(emails: &[Value], remote: &Resource) -> Option<Option<String>> {
+fn compare_emails(emails: &[Value], remote: &Resource) -> Option<Difference> {
     let address = |email: &Value| email["value"].as_str().unwrap_or_default().to_lowercase();
     let ours: HashSet<String> = emails.iter().map(address).collect();
     let theirs: HashSet<String> = remote.emails.iter().map(|theirs| theirs.to_lowercase()).collect();
     let primary = emails.iter().find(|email| email["primary"] == true).or(emails.first()).map(address)?;
+
     if remote.primary_email.as_ref().is_some_and(|theirs| theirs.to_lowercase() != primary) {
-        Some(None)
+        Some(Difference::WrongValue)
     } else if theirs == ours {
         None
     } else if theirs.is_empty() {
-        Some(Some(email_count_label(1)))
+        Some(Difference::Absent { path: email_count_label(1) })
+    } else if theirs.len() == 1 && theirs.contains(&primary) {
+        Some(Difference::Absent { path: email_count_label(ours.len()) })
     } else {
-        Some((theirs.len() == 1 && theirs.contains(&primary)).then(|| email_count_label(ours.len())))
+        Some(Difference::WrongValue)
     }
 }
 

@@ -26,7 +26,7 @@ use crate::channels::scim::paging::{ListError, PagingState};
 use crate::channels::scim::peer::ScimPeer;
 use crate::channels::scim::provision::is_gone;
 use crate::channels::scim::subject::Subject;
-use crate::channels::scim::subject_state::{DesiredAndLink, read_subject_states, read_wanted};
+use crate::channels::scim::subject_state::{DesiredAndLink, read_subject_state, read_subject_states, read_wanted};
 use crate::channels::scim::synchronise::{SubjectSource, batches_to_read, is_demo_account};
 use crate::identity::directory::ProvisioningDirectory;
 
@@ -42,6 +42,8 @@ pub(super) struct Comparer<'a> {
     /// The users, then the groups.
     pub(super) lists: [RemoteListing; 2],
     attributes: AttributeComparer,
+    /// The linked subjects that are not assigned to the destination.
+    excluded: HashSet<Uuid>,
     pub(super) memberships: MembershipComparer,
     pub(super) comparison: Comparison,
 }
@@ -100,6 +102,7 @@ impl<'a> Comparer<'a> {
             progress,
             lists: Default::default(),
             attributes: AttributeComparer::default(),
+            excluded: HashSet::new(),
             memberships: MembershipComparer::default(),
             comparison,
         }
@@ -258,11 +261,15 @@ impl<'a> Comparer<'a> {
         let is_refused = matches!(error, ListError::Request(outcome) if is_refusal(outcome));
         Ok(is_refused
             && kind == Subject::ANY_GROUP
-            && self.directory.groups(self.connection, None, 1).await?.is_empty())
+            && SubjectSource::Groups
+                .read_page(self.connection, self.directory, self.peer.id, Uuid::nil())
+                .await?
+                .is_empty())
     }
 
     fn compare_linked(&mut self, content: &DesiredResource, link: &ResourceLink, resource: &Resource) {
         let is_same = self.attributes.check(content, resource);
+        self.excluded.extend(content.is_excluded.then(|| content.subject.id()));
         if let Subject::User(account) = content.subject {
             self.memberships.note_user(content, &link.remote_id);
             if is_same && content.is_in_sync(link) {
@@ -278,9 +285,9 @@ impl<'a> Comparer<'a> {
             let Some(last) = page.last() else { return Ok(()) };
             after = last.id();
 
-            // The host had each subject whose attributes were checked.
+            // The host had each subject whose attributes were checked. But no other source lists an excluded one.
             let is_settled = |subject: &Subject| match source {
-                SubjectSource::Gone => self.attributes.has_checked(*subject),
+                SubjectSource::Gone => self.attributes.has_checked(*subject) && !self.excluded.contains(&subject.id()),
                 _ => self.comparison.left_alone.contains(&subject.id()),
             };
             let (settled, others): (Vec<Subject>, Vec<Subject>) = page.into_iter().partition(is_settled);
@@ -313,6 +320,9 @@ impl<'a> Comparer<'a> {
                 let Some(remote_id) = self.find_to_delete(subject, link).await? else { return Ok(()) };
                 let name = self.lists[list_index(subject)].name_of(&remote_id);
                 Some(Difference::new(Action::Delete, subject, name, Some(remote_id)))
+            }
+            (SubjectSource::Gone, (Some(content), link)) if content.is_excluded => {
+                self.compare_subject(&content, link).await?
             }
             (SubjectSource::Gone, _) | (_, (None, _)) => return Ok(()),
             (_, (Some(content), None)) if is_demo_account(&content) => return Ok(()),
@@ -450,7 +460,7 @@ impl<'a> Comparer<'a> {
             .collect();
 
         for (subject, remote_id) in doubted {
-            let content = read_wanted(self.connection, self.directory, self.peer.id, subject).await?;
+            let (content, _) = read_subject_state(self.connection, self.directory, self.peer.id, subject).await?;
             if !claimed_ids.contains(&remote_id) {
                 let remote_name = self.lists[list_index(kind)].name_of(&remote_id);
                 let name = content.map_or(remote_name, |content| content.name().to_owned());
@@ -479,7 +489,7 @@ impl<'a> Comparer<'a> {
             Some(difference) => difference,
             // A disabled user whom the destination lacks is in the wanted state. If the list may have skipped that
             // user, the repair's delivery searches.
-            None if content.is_disabled() => {
+            None if content.needs_no_resource() => {
                 if !self.lists[list_index(content.subject)].may_be_incomplete {
                     self.comparison.left_alone.insert(content.subject.id());
                 }

@@ -78,7 +78,7 @@ impl Known {
             (revocation.believed(), Evidence::Hidden)
         };
         revocation.evidence = Some(evidence);
-        self.forget_members(&ended.filter(|id| self.keeps_access.contains(id)));
+        self.confirm_leavers(&ended.filter(|id| self.keeps_access.contains(id)), evidence != Evidence::Hidden);
     }
 
     /// Some destinations show every group as empty, so an empty list counts only from a source that has shown members.
@@ -139,6 +139,14 @@ impl Known {
             self.is_gone = revocation.is_deletion && (is_gone || revocation.refusal.is_none());
             self.keeps_access = RemoteIds::default();
             self.attributes.insert(ACTIVE_ATTRIBUTE.to_owned(), disabled);
+
+            // Some destinations only disable a user whom they are asked to delete.
+            let is_read_back = evidence != Evidence::Hidden;
+            if is_gone || (self.is_gone && !is_read_back) {
+                self.confirm_deletion(is_read_back);
+            } else if !self.is_group() {
+                self.confirm_disabling(is_read_back);
+            }
         }
     }
 

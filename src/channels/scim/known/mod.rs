@@ -7,6 +7,7 @@
 mod evidence;
 mod progress;
 
+use std::collections::BTreeSet;
 use std::mem::take;
 
 use sqlx::types::Json;
@@ -15,6 +16,8 @@ use uuid::Uuid;
 pub(super) use self::progress::{Evidence, MAX_READ_LAG, MAX_REFUSED_MEMBERS, Progress, Revocation};
 use super::content::{ACTIVE_ATTRIBUTE, AttributeDigests, DesiredResource, digest_of, last_digest, make_unknown};
 use super::dirty::{ALL_ATTRIBUTES, ID_ATTRIBUTE, MEMBERS_ATTRIBUTE};
+use super::done::Done;
+use super::ended_access::{EndedAccess, Ending};
 use super::links::ResourceLink;
 use super::member_list::MemberListStatus;
 use super::paging::PagingState;
@@ -45,11 +48,20 @@ pub(super) struct Known {
     /// The request that has no answer yet, and its time.
     in_flight: Option<(Request, i64)>,
     is_gone: bool,
+    /// The ends of access that are confirmed, and have no entry yet.
+    ended: Vec<EndedAccess>,
+    /// All that the destination has accepted during this attempt.
+    done: BTreeSet<Done>,
+    /// Whether the user was known to be disabled at the attempt's start.
+    was_disabled: bool,
+    /// She was, and no comparison has doubted that. A new entry would say that her access had lasted until now.
+    is_only_resent: bool,
 }
 
 impl Known {
     /// Opens a link for an attempt that is to reach `desired`. `now` is in the database's seconds, here and below.
     pub(super) fn new(link: &ResourceLink, desired: &DesiredResource, now: i64) -> Self {
+        let was_disabled = link.was_sent(ACTIVE_ATTRIBUTE, false);
         let mut known = Self {
             subject: desired.subject,
             remote_id: link.remote_id.clone(),
@@ -63,6 +75,10 @@ impl Known {
             progress: link.revocation.0.clone(),
             in_flight: None,
             is_gone: false,
+            ended: Vec::new(),
+            done: BTreeSet::new(),
+            was_disabled,
+            is_only_resent: was_disabled && !link.dirty.attributes.iter().any(|mark| mark == ACTIVE_ATTRIBUTE),
         };
         known.apply_marks(&link.dirty.attributes);
 
@@ -80,7 +96,12 @@ impl Known {
     /// Opens the link of a resource that was created with the attributes of `desired`, and without members.
     pub(super) fn created(remote_id: String, etag: Option<String>, desired: &DesiredResource, now: i64) -> Self {
         let link = ResourceLink::with_unknown_content(remote_id, etag);
-        Self { attributes: desired.digests(), ..Self::new(&link, desired, now) }
+        Self { attributes: desired.digests(), done: [Done::Created].into(), ..Self::new(&link, desired, now) }
+    }
+
+    /// Opens the new link to a resource that the destination had already.
+    pub(super) fn adopted(link: &ResourceLink, desired: &DesiredResource, now: i64) -> Self {
+        Self { done: [Done::Linked].into(), ..Self::new(link, desired, now) }
     }
 
     fn apply_marks(&mut self, marks: &[String]) {
@@ -176,6 +197,7 @@ impl Known {
             // Only evidence confirms a disabling.
             let is_confirmed = |name: &&String| request.purpose != Purpose::Revoke || *name != ACTIVE_ATTRIBUTE;
             request.attributes.iter().filter(is_confirmed).for_each(|name| self.confirm_attribute(name, desired));
+            self.note_accepted(request);
         }
 
         let is_split = !request.ids.is_empty() && self.progress.adjust_batch_size(request, reply.answer);
@@ -187,6 +209,19 @@ impl Known {
             Purpose::Join if reply.answer == Answer::Accepted => self.confirm_members(&request.ids),
             Purpose::ReplaceMembers if reply.answer == Answer::Accepted => self.unread = None,
             _ => {}
+        }
+    }
+
+    /// A revocation counts only with its evidence.
+    fn note_accepted(&mut self, request: &Request) {
+        if request.purpose == Purpose::Join {
+            self.done.insert(Done::AddedMembers);
+        }
+        if request.purpose == Purpose::Change {
+            let is_enabling = |name: &String| self.was_disabled && name == ACTIVE_ATTRIBUTE;
+            let done =
+                request.attributes.iter().map(|name| if is_enabling(name) { Done::Enabled } else { Done::Updated });
+            self.done.extend(done.collect::<Vec<_>>());
         }
     }
 
@@ -246,6 +281,52 @@ impl Known {
         self.members = self.members.without(ids);
         self.unknown = self.unknown.without(ids);
         self.keeps_access = self.keeps_access.without(ids);
+    }
+
+    /// Notes that these leavers are no longer in the group.
+    pub(super) fn confirm_leavers(&mut self, ids: &RemoteIds, is_read_back: bool) {
+        if !ids.is_empty() {
+            self.ended.push(EndedAccess { ending: Ending::LeftGroup(ids.clone()), is_read_back });
+            self.done.insert(Done::RemovedMembers);
+        }
+        self.forget_members(ids);
+    }
+
+    /// Notes that the resource is deleted. With a group, all its memberships end.
+    fn confirm_deletion(&mut self, is_read_back: bool) {
+        let ending =
+            if self.is_group() { Ending::LeftGroup(self.members.union(&self.unknown)) } else { Ending::Deleted };
+        self.ended.push(EndedAccess { ending, is_read_back });
+        self.done.insert(Done::Deleted);
+    }
+
+    fn confirm_disabling(&mut self, is_read_back: bool) {
+        if !self.is_only_resent {
+            self.ended.push(EndedAccess { ending: Ending::Disabled, is_read_back });
+        }
+        self.done.insert(Done::Disabled);
+    }
+
+    /// Notes that the destination has shown the resource to be gone.
+    pub(super) fn note_deleted(&mut self) {
+        if self.is_revoking_members() {
+            self.confirm_leavers(&self.keeps_access.clone(), true);
+        } else if !self.keeps_access.is_empty() {
+            self.confirm_deletion(true);
+        }
+        self.note_gone();
+    }
+
+    pub(super) const fn done(&self) -> &BTreeSet<Done> {
+        &self.done
+    }
+
+    pub(super) fn ended(&self) -> &[EndedAccess] {
+        &self.ended
+    }
+
+    pub(super) fn clear_ended(&mut self) {
+        self.ended.clear();
     }
 
     /// Keeps a joiner whom the destination has lost in the link, so that her restoration finds the group.

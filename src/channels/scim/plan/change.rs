@@ -12,7 +12,7 @@ pub(super) fn next(situation: &Situation<'_>) -> Step {
     let mut names = known.differing(desired);
     names.retain(|name| match tried.only {
         Some(only) => name == only,
-        None => name != ACTIVE_ATTRIBUTE || !desired.is_disabled(),
+        None => desired.manages(name) && (name != ACTIVE_ATTRIBUTE || !desired.is_disabled()),
     });
     if names.is_empty() {
         return Step::DONE;

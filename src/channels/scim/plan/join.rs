@@ -34,7 +34,8 @@ pub(super) fn next(situation: &Situation<'_>) -> Step {
         return Step::Read(Read::User(id.to_owned()));
     }
 
-    let proven = joiners.filter(|id| tried.users.get(id) != Some(&UserState::Unproven));
+    let unproven = tried.users.iter().filter(|(_, state)| **state == UserState::Unproven);
+    let proven = joiners.without(&unproven.map(|(id, _)| id.as_str()).collect());
     let forms: &[Form] =
         if situation.prefers_patch() { &[Form::Add, Form::MemberList, Form::Put] } else { &[Form::Put, Form::Add] };
     let forms = situation.usable(forms);

@@ -1,6 +1,9 @@
 //! Lets receivers set up their own streams: the transmitter's metadata, and the endpoints for configuration, status and
 //! verification (OpenID SSF 1.0, 7 and 8; CAEP Interoperability Profile 1.0).
 //!
+//! Most hosts do not need this module. They start with [`Postrider::builder`], and mount
+//! [`Postrider::receiver_routes`].
+//!
 //! Needs the feature `http`.
 //!
 //! A receiver is an OAuth client of the host's issuer. The streams are stored in the reference domain.
@@ -20,6 +23,9 @@
 //! # Ok(())
 //! # }
 //! ```
+//!
+#![doc = embed_link!("Postrider::builder")]
+#![doc = embed_link!("Postrider::receiver_routes")]
 
 mod access;
 mod actions;

@@ -18,6 +18,7 @@ struct HoldRow {
     channel: String,
     kind: HoldKind,
     owner: Option<String>,
+    customer: Option<String>,
     held_by: Option<String>,
     deliveries: i64,
     since: DateTime<Utc>,
@@ -27,17 +28,18 @@ struct HoldRow {
 /// Lists a problem for each hold. While a whole channel is held, its hold counts the deliveries of its held owners too.
 /// A held customer is listed by its endpoints, if it has any.
 ///
-/// `$1` limits the holds of owners, and `$2` the deliveries that are counted for each hold.
+/// `$1` limits the holds of owners. It applies separately to the endpoints of held customers, so that they displace no
+/// other hold. `$2` limits the deliveries that are counted for each hold.
 pub(super) async fn read_hold_problems(connection: &mut PgConnection) -> Result<Vec<Problem>, sqlx::Error> {
     let holds = sqlx::query_as(
-        "select c.name as channel, 'operator' as kind, null::text as owner, c.held_by,
+        "select c.name as channel, 'operator' as kind, null::text as owner, null::text as customer, c.held_by,
                 (select pg_catalog.count(*) from (
                     select from postrider.deliveries d where d.channel = c.name and d.status = 'pending' limit $2) w) as deliveries,
                 c.held_since as since, null::timestamptz as next_attempt
            from postrider.channels c
           where c.held_since is not null and c.held_since is distinct from c.restored_at
           union all
-         (select h.channel, h.kind, h.owner, h.held_by,
+         select h.channel, h.kind, h.owner, h.customer, h.held_by,
                 (select pg_catalog.count(*) from (
                     select from postrider.deliveries d
                      -- Planner hint: `<> 'succeeded'` allows the index deliveries_by_owner.
@@ -45,12 +47,16 @@ pub(super) async fn read_hold_problems(connection: &mut PgConnection) -> Result<
                        and c.held_since is null
                      limit $2) w),
                 h.held_since, case when h.is_probed and c.held_since is null then l.turn_at end
-           from postrider.delivery_holds h
+           from (values (false), (true)) as wanted (is_of_customer)
+          cross join lateral (
+                select h.channel, h.kind, h.owner, h.customer, h.held_by, h.held_since, h.is_probed
+                  from postrider.delivery_holds h
+                 where (h.customer is not null) = wanted.is_of_customer
+                   and not exists (select from postrider.delivery_holds part where part.customer = h.owner and part.channel = h.channel)
+                 order by h.channel, h.owner
+                 limit $1) h
            left join postrider.channels c on c.name = h.channel
-           left join postrider.delivery_lanes l on l.channel = h.channel and l.owner = h.owner
-          where not exists (select from postrider.delivery_holds part where part.customer = h.owner and part.channel = h.channel)
-          order by h.channel, h.owner
-          limit $1)",
+           left join postrider.delivery_lanes l on l.channel = h.channel and l.owner = h.owner",
     );
     let holds: Vec<HoldRow> =
         holds.bind(MAX_HOLDS).bind(MAX_COUNT + 1).persistent(false).fetch_all(&mut *connection).await?;
@@ -58,10 +64,53 @@ pub(super) async fn read_hold_problems(connection: &mut PgConnection) -> Result<
     let owners = holds.iter().filter_map(|hold| Some((&hold.channel, hold.owner.as_ref()?)));
     let restraints = read_restraints(connection, owners.collect()).await?;
 
-    let to_problem = |HoldRow { channel, kind, owner, held_by, deliveries, since, next_attempt }| {
+    let to_problem = |HoldRow { channel, kind, owner, customer, held_by, deliveries, since, next_attempt }| {
         let last_error = owner.clone().and_then(|owner| restraints.get(&(channel.clone(), owner))?.last_error());
         let situation = DeliverySituation::Held { kind, by: held_by, is_whole_channel: owner.is_none(), last_error };
-        Problem { next_attempt, ..Problem::new(&channel, owner, &situation, deliveries, since) }
+        Problem {
+            next_attempt,
+            held_customer: customer,
+            ..Problem::new(&channel, owner, &situation, deliveries, since)
+        }
+    };
+    Ok(holds.into_iter().map(to_problem).collect())
+}
+
+/// Lists a problem for each held customer that has endpoints under its hold, and says whether it has several. The
+/// problem has the customer as its owner, and counts the same deliveries as the problems of those endpoints.
+///
+/// `$1` limits the customers, and `$2` the deliveries that are counted for each.
+pub(crate) async fn read_customer_holds(connection: &mut PgConnection) -> Result<Vec<(Problem, bool)>, sqlx::Error> {
+    let holds = sqlx::query_as(
+        "select h.channel, h.owner, h.held_by,
+                (select pg_catalog.count(*) from (
+                    select from postrider.delivery_holds part
+                     cross join lateral (
+                           select from postrider.deliveries d
+                            -- Planner hint: `<> 'succeeded'` allows the index deliveries_by_owner.
+                            where d.channel = part.channel and d.owner = part.owner
+                              and d.status = 'pending' and d.status <> 'succeeded'
+                            limit $2) d
+                     where part.customer = h.owner and part.channel = h.channel and c.held_since is null
+                     limit $2) w),
+                h.held_since, held.has_several
+           from (select part.channel, part.customer, pg_catalog.count(*) > 1 as has_several
+                   from postrider.delivery_holds part
+                  where part.customer is not null
+                  group by part.channel, part.customer
+                  order by part.channel, part.customer
+                  limit $1) held
+           join postrider.delivery_holds h on h.channel = held.channel and h.owner = held.customer
+           left join postrider.channels c on c.name = h.channel",
+    );
+    let holds = holds.bind(MAX_HOLDS).bind(MAX_COUNT + 1).persistent(false).fetch_all(connection).await?;
+
+    let to_problem = |row: (String, String, Option<String>, i64, _, bool)| {
+        let (channel, customer, by, deliveries, since, has_several) = row;
+        let situation =
+            DeliverySituation::Held { kind: HoldKind::Operator, by, is_whole_channel: false, last_error: None };
+        let problem = Problem::new(&channel, Some(customer.clone()), &situation, deliveries, since);
+        (Problem { held_customer: Some(customer), ..problem }, has_several)
     };
     Ok(holds.into_iter().map(to_problem).collect())
 }

@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 use sqlx::PgConnection;
 
 use self::context::DiagnosisContext;
+pub(crate) use self::held::read_customer_holds;
 use self::problem::{Problem, ProblemState};
 use crate::model::diagnosis::{
     ChannelOutcomes, DeliveryGroup, DeliveryHealth, DeliverySituation, DeliveryState, Finding, Party,
@@ -37,19 +38,6 @@ pub const TEST_SUBJECT: &str = "postrider-test";
 /// The database failed.
 pub async fn problems(connection: &mut PgConnection) -> Result<Vec<Problem>, sqlx::Error> {
     Ok(QueueSnapshot::take(connection, None, None).await?.problems())
-}
-
-/// Lists the problems that concern one owner. If a problem has many owners, only this one's deliveries are counted.
-///
-/// # Errors
-/// The database failed.
-#[doc(hidden)]
-pub async fn problems_of_owner(
-    connection: &mut PgConnection,
-    channel: &str,
-    owner: &str,
-) -> Result<Vec<Problem>, sqlx::Error> {
-    Ok(QueueSnapshot::take(connection, Some(channel), Some(owner)).await?.problems())
 }
 
 /// The verdict on a channel, and its evidence.

@@ -39,10 +39,6 @@ pub enum ProblemState {
 }
 
 impl ProblemState {
-    /// The first four states.
-    #[deprecated(note = "there are more states, and later releases may add others")]
-    pub const ALL: [Self; 4] = [Self::Retrying, Self::Failed, Self::Held, Self::HeldAutomatically];
-
     /// The word for it in metrics and JSON.
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -94,6 +90,9 @@ pub struct Problem {
     /// The stored causes of the deliveries' error. `none` stands for the error without a cause.
     #[serde(skip)]
     pub(crate) cause_codes: BTreeSet<String>,
+    /// The webhook customer whose hold this is, in whole or in part.
+    #[serde(skip)]
+    pub(crate) held_customer: Option<String>,
     /// The number of owners.
     #[serde(skip)]
     pub(crate) owners: usize,
@@ -150,6 +149,7 @@ impl Problem {
             owners: usize::from(owner.is_some()),
             owner,
             receiver: None,
+            held_customer: None,
             error: error.map(|fault| fault.error.clone()),
             cause: diagnosis.cause.clone(),
             cause_codes: error.iter().map(|fault| fault.cause.as_deref().unwrap_or("none").to_owned()).collect(),
@@ -201,6 +201,12 @@ impl Problem {
 
     pub(crate) fn is_hold(&self) -> bool {
         matches!(self.state, ProblemState::Held | ProblemState::HeldByCustomer | ProblemState::HeldAutomatically)
+    }
+
+    /// Whether the owner is a held customer, and not one of its endpoints.
+    #[cfg(feature = "http")]
+    pub(crate) fn is_of_whole_customer(&self) -> bool {
+        self.owner.is_some() && self.owner == self.held_customer
     }
 
     /// Whether this is the urgent mail that came with a dump. Its channel still sends new mail.
@@ -272,7 +278,6 @@ pub fn remedy_of(problem: &Problem) -> Option<Remedy> {
 }
 
 /// The next step for a problem that no command of an operator ends.
-#[doc(hidden)]
 pub fn next_step(problem: &Problem) -> Option<String> {
     let step = problem
         .diagnosis

@@ -36,6 +36,8 @@ pub struct DeliverySearch {
     period: Period,
     terms: Vec<SearchTerm>,
     only_id: Option<Uuid>,
+    /// Leaves out a channel that the index of a term lacks.
+    skipped_channel: Option<&'static str>,
     time_budget: Duration,
 }
 
@@ -120,27 +122,65 @@ impl DeliverySearch {
     }
 
     /// The first page, for callers that ask for no other. If the search stops early, this adds older deliveries that
-    /// have not succeeded. Those are few enough to look through, and they are the ones that operators must see.
+    /// have not succeeded. Those are few enough to look through, and they are the ones that operators must see. It also
+    /// adds the older matches that an index has.
     ///
     /// # Errors
     /// The database failed.
     pub async fn first(&self, connection: &mut PgConnection, limit: u32) -> Result<SearchPage, sqlx::Error> {
         let mut page = self.page(connection, None, limit).await?;
-        if page.back_to.is_some() && self.filter.status.is_none() {
-            for status in [Status::Pending, Status::Failed, Status::Cancelled] {
-                page.rows.extend(self.with_status(status).page(connection, page.next, limit).await?.rows);
-            }
-            page.rows.sort_unstable_by_key(|row| std::cmp::Reverse(row.id));
-            page.rows.dedup_by_key(|row| row.id);
-            page.rows.truncate(limit as usize);
-        }
+        let unsucceeded = [Status::Pending, Status::Failed, Status::Cancelled];
+        self.add_older_matches(connection, &mut page, &unsucceeded, limit).await?;
         Ok(page)
+    }
+
+    /// Adds the older matches that an index has to a first page that has stopped early. A later page has them again.
+    #[cfg(feature = "http")]
+    pub(crate) async fn add_indexed_matches(
+        &self,
+        connection: &mut PgConnection,
+        page: &mut SearchPage,
+        limit: u32,
+    ) -> Result<(), sqlx::Error> {
+        // The index deliveries_order has only these.
+        let unfinished = [Status::Pending, Status::Failed];
+        let statuses: &[Status] = if self.filter.ordering_key.is_some() { &unfinished } else { &[] };
+        self.add_older_matches(connection, page, statuses, limit).await
+    }
+
+    /// Adds matches to a page that has stopped early: those with one of `statuses`, and those in the index of a term
+    /// that the search could not use because it lacks a channel.
+    async fn add_older_matches(
+        &self,
+        connection: &mut PgConnection,
+        page: &mut SearchPage,
+        statuses: &[Status],
+        limit: u32,
+    ) -> Result<(), sqlx::Error> {
+        if page.back_to.is_none() {
+            return Ok(());
+        }
+
+        let statuses = statuses.iter().filter(|_| self.filter.status.is_none());
+        let mut searches: Vec<Self> = statuses.map(|status| self.with_status(*status)).collect();
+        let skipped_channel = self.terms.iter().find_map(|term| term.unindexed_channel);
+        if skipped_channel.is_some() && self.filter.channel.is_none() {
+            searches.push(Self { skipped_channel, time_budget: Duration::ZERO, ..self.clone() });
+        }
+
+        for search in searches {
+            page.rows.extend(search.page(connection, page.next, limit).await?.rows);
+        }
+        page.rows.sort_unstable_by_key(|row| std::cmp::Reverse(row.id));
+        page.rows.dedup_by_key(|row| row.id);
+        page.rows.truncate(limit as usize);
+        Ok(())
     }
 
     /// Whether the first step finds a match. That is exact for a single term with an index.
     pub(crate) async fn has_match_in_first_step(&self, connection: &mut PgConnection) -> Result<bool, sqlx::Error> {
         let query = self.build_query(connection).await?;
-        let (strategy, budget) = self.plan_steps()[0];
+        let (strategy, budget) = self.plan_steps(&query.channels)[0];
         Ok(strategy
             .run_step(connection, &query, self.id_range(), budget, 1)
             .await?
@@ -173,7 +213,9 @@ impl DeliverySearch {
         &self,
         connection: &mut PgConnection,
     ) -> Result<SearchQuery<'_>, sqlx::Error> {
-        Ok(SearchQuery::new(self, self.filter.matching_channels(connection).await?))
+        let mut channels = self.filter.matching_channels(connection).await?;
+        channels.retain(|channel| Some(channel.as_str()) != self.skipped_channel);
+        Ok(SearchQuery::new(self, channels))
     }
 
     fn id_range(&self) -> IdRange {
@@ -181,8 +223,8 @@ impl DeliverySearch {
     }
 
     /// The steps of one page. Only the data can tell which index is best, so each gets a short step.
-    fn plan_steps(&self) -> Vec<(ScanStrategy<'_>, u32)> {
-        let indexed = self.terms.iter().filter(|term| term.has_index() && self.only_id.is_none());
+    fn plan_steps(&self, channels: &[String]) -> Vec<(ScanStrategy<'_>, u32)> {
+        let indexed = self.terms.iter().filter(|term| term.has_index_for(channels) && self.only_id.is_none());
         let mut steps: Vec<_> = indexed.map(|term| (ScanStrategy::Term(term), SHORT_STEP_ROWS)).collect();
         if steps.is_empty() {
             steps.push((ScanStrategy::Newest, SHORT_STEP_ROWS));
@@ -205,8 +247,8 @@ impl DeliverySearch {
         limit: u32,
     ) -> Result<ScanResult, sqlx::Error> {
         let began = Instant::now();
-        let steps = self.plan_steps();
         let query = self.build_query(connection).await?;
+        let steps = self.plan_steps(&query.channels);
 
         let mut scanned = ScanResult { found: Vec::new(), stopped_at: after };
         let long_steps =

@@ -19,7 +19,7 @@ const MAX_CLOCK_SKEW: TimeDelta = TimeDelta::minutes(1);
 
 /// The index `deliveries_period_owner`.
 const SUCCEEDED_BY_OWNER_INDEX: SearchIndex =
-    SearchIndex { key: "d.owner", predicate: "(d.status = 'succeeded') is true" };
+    SearchIndex { key: "d.owner", predicate: "(d.status = 'succeeded') is true", is_lower_case: false };
 
 /// All keys of a statement share this list of periods, which is made only as far as one of them reads it.
 const WITH_PERIODS: &str =
@@ -110,10 +110,10 @@ impl ScanStep<'_> {
     /// The indexes that have matches of `term`, each with the SQL that lists the keys to look up there.
     fn indexes_of(&self, term: &SearchTerm) -> Vec<(&'static SearchIndex, &'static str)> {
         let mut indexes = Vec::new();
-        if let Some(index) = term.index {
-            let each_key = "(select distinct pg_catalog.unnest(postrider.lower_forms(words => k.key))
-                               from pg_catalog.unnest($12) as k (key))";
-            indexes.push((index, each_key));
+        for &index in &term.indexes {
+            let in_lower_case = "(select distinct pg_catalog.unnest(postrider.lower_forms(words => k.key))
+                                    from pg_catalog.unnest($12) as k (key))";
+            indexes.push((index, if index.is_lower_case { in_lower_case } else { "pg_catalog.unnest($12)" }));
         }
 
         let has_owners = term.owners.as_ref().is_some_and(|owners| !owners.is_empty());
@@ -254,7 +254,7 @@ impl ScanStep<'_> {
 
 /// A statement that reads the entries of each key from an index, the newest first. It asks for an order that only this
 /// index has: a column that is compared by `=` would not count for it. The lateral join keeps the order of the periods.
-fn index_scan_sql(SearchIndex { key, predicate }: &SearchIndex, keys: &str, fits: &str, limit: &str) -> String {
+fn index_scan_sql(SearchIndex { key, predicate, .. }: &SearchIndex, keys: &str, fits: &str, limit: &str) -> String {
     let column = format!("postrider.index_key(id => d.id, key => {key})");
     format!(
         "select e.id from {keys} as k (key) cross join lateral (

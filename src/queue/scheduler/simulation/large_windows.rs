@@ -2,8 +2,12 @@
 
 use std::time::Duration;
 
+use postrider_actors::Outcome;
+
 use super::replicas::{SentAttempt, simulate};
-use super::world::{FailureMode, ReceiverWorkers, SimulatedReceiver, World};
+use super::world::{
+    ConcurrencyLimit, ExcessHandling, FailureMode, ReceiverWorkers, ReplicaCrash, SimulatedReceiver, World,
+};
 use super::{SECOND, arrival_time};
 
 const NEVER_DECLINED: (u32, FailureMode) = (0, FailureMode::Silent);
@@ -16,6 +20,11 @@ fn roomy() -> SimulatedReceiver {
 fn with_workers(count: usize, latency: Duration, collapses_after: usize) -> SimulatedReceiver {
     let workers = ReceiverWorkers { count, collapses_after, ..ReceiverWorkers::default() };
     SimulatedReceiver { latency, workers: Some(workers), ..SimulatedReceiver::default() }
+}
+
+fn with_limit(requests: usize, excess: ExcessHandling) -> SimulatedReceiver {
+    let concurrency_limit = Some(ConcurrencyLimit { requests, excess });
+    SimulatedReceiver { latency: SECOND * 3 / 4, concurrency_limit, ..SimulatedReceiver::default() }
 }
 
 fn empty_world(replicas: usize) -> World {
@@ -95,6 +104,64 @@ fn a_receiver_with_a_hundred_workers_gets_enough_attempts_for_them_and_only_a_sh
 
     let (attempts, _) = peak(&simulate(&world, None).sent);
     assert!((100..250).contains(&attempts), "{attempts}");
+}
+
+#[test]
+fn a_server_whose_further_connections_wait_stops_the_growth_of_a_window_within_two_rounds() {
+    let mut world = empty_world(1);
+    add_receiver(&mut world, with_limit(75, ExcessHandling::NeverAccepted), Duration::ZERO, 1200);
+
+    let (attempts, _) = peak(&simulate(&world, None).sent);
+    assert!((76..=100).contains(&attempts), "{attempts}");
+}
+
+#[test]
+fn a_ban_for_extra_load_loses_no_message_on_any_replica_or_after_a_restart() {
+    for (replicas, limit, restarts) in [(1, 70, false), (1, 70, true), (2, 70, false), (2, 140, true)] {
+        let mut world = empty_world(replicas);
+        add_receiver(&mut world, with_limit(limit, ExcessHandling::Ban(SECOND * 90)), Duration::ZERO, 500 * replicas);
+        world.deaths.extend(restarts.then_some(ReplicaCrash { at: SECOND * 30, replica: 0, is_process: true }));
+
+        let sent = simulate(&world, None).sent;
+        assert!(sent.iter().any(|attempts| attempts.len() > 1), "the load must earn a ban");
+        let lost = sent.iter().filter(|attempts| arrival_time(attempts).is_none()).count();
+        assert_eq!(lost, 0, "{replicas} replicas, {limit} requests, restart: {restarts}");
+    }
+}
+
+#[test]
+fn messages_end_at_their_maximum_age_if_a_ban_never_ends() {
+    let mut world = World { max_age: SECOND * 120, ..empty_world(1) };
+    add_receiver(&mut world, with_limit(70, ExcessHandling::Ban(SECOND * 3600)), Duration::ZERO, 500);
+
+    let run = simulate(&world, None);
+    assert!(run.sent.iter().any(|attempts| arrival_time(attempts).is_none()));
+    assert!(run.has_ended && run.ended <= world.max_age + SECOND, "{:?}", run.ended);
+}
+
+#[test]
+fn refusals_of_single_messages_among_successes_do_not_keep_a_doubt_alive() {
+    for replicas in [1, 2] {
+        let mut world = empty_world(replicas);
+        add_receiver(&mut world, roomy(), Duration::ZERO, 6000);
+        // The windows have their extensions when the first of these is sent.
+        for message in world.messages.iter_mut().skip(2000).step_by(10) {
+            message.declined = (u32::MAX, FailureMode::Refusal(400));
+        }
+
+        let retried = simulate(&world, None).sent.iter().filter(|attempts| attempts.len() > 1).count();
+        assert!((1..=100).contains(&retried), "{retried} of 400 refused messages, {replicas} replicas");
+    }
+}
+
+#[test]
+fn a_refusal_under_little_load_is_final() {
+    let mut world = empty_world(2);
+    add_receiver(&mut world, with_limit(20, ExcessHandling::Ban(SECOND * 90)), Duration::ZERO, 200);
+
+    let sent = simulate(&world, None).sent;
+    assert!(sent.iter().all(|attempts| attempts.len() == 1));
+    assert!(sent.iter().any(|attempts| matches!(attempts[0].outcome, Some(Outcome::Failed { .. }))));
 }
 
 #[test]

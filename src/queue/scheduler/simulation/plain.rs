@@ -49,6 +49,9 @@ pub(super) fn simulate_baseline(world: &World, begins: impl Fn(usize) -> Duratio
         }
         let (outcome, took) = world.simulate_attempt(&world.messages[id], number, at, &mut workload);
         plain.tries[world.messages[id].owner] += 1;
+        if matches!(outcome, Outcome::Failed { .. }) {
+            continue;
+        }
         if outcome != Outcome::Succeeded {
             let wait = Backoff::default().wait(number, world.jitter(id, number));
             planned.insert(plan(id, number + 1, at + took + wait, expires));

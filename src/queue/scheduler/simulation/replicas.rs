@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use postrider_actors::internal::WaitLimits;
 use postrider_actors::{Backoff, Ended, Lease, Outcome, Reason, Search, Settled, Status, Verdict};
 
 use super::table::{LEASE_DURATION, SimulatedTables};
-use super::world::{FailureMode, LoadByServer, World};
-use crate::outbound::LastRequest;
+use super::world::{LoadByServer, World};
+use crate::queue::outcome::write::wait_of;
 use crate::queue::scheduler::*;
 
 const STATEMENT_LATENCY: Duration = Duration::from_millis(1);
@@ -70,6 +71,8 @@ struct Simulation<'a> {
     events: BTreeMap<(Duration, usize), SimulationEvent>,
     scheduled_events: usize,
     workload: LoadByServer,
+    /// The pending deliveries whose last attempt ended with a doubted refusal, and the time of that.
+    doubted: BTreeMap<usize, Duration>,
     run: SimulationResult,
 }
 
@@ -107,6 +110,7 @@ pub(super) fn simulate(world: &World, defect: Option<InjectedDefect>) -> Simulat
         events: BTreeMap::new(),
         scheduled_events: 0,
         workload: LoadByServer::default(),
+        doubted: BTreeMap::new(),
         run,
     };
     world
@@ -185,18 +189,25 @@ impl Simulation<'_> {
             SimulationEvent::Wake(_) => {}
             SimulationEvent::Step(replica) => self.run_claim_step(replica),
             SimulationEvent::End(replica, token) => {
-                let Some((lease, outcome, took)) = self.replicas[replica].attempts.remove(&token) else { return };
+                let Some((lease, mut outcome, took)) = self.replicas[replica].attempts.remove(&token) else { return };
                 let id = lease.delivery.id.as_uuid().as_u128() as usize;
+                if let Outcome::Failed { reason: reason @ Reason::Code(code) } = outcome
+                    && self.is_refusal_doubted(replica, &lease, code.get())
+                {
+                    outcome = Outcome::retry(reason);
+                    self.doubted.insert(id, self.table.now);
+                } else {
+                    self.doubted.remove(&id);
+                }
                 if let Some(sent) = self.run.sent[id].last_mut().filter(|_| !self.run.expired[id]) {
                     (sent.ended, sent.outcome) = (self.table.now, Some(outcome));
                 }
-                let mut ended =
-                    lease.ended(verdict_with_jitter(outcome, lease.attempt, self.world.jitter(id, lease.attempt)));
+                let verdict = verdict_with_jitter(outcome, lease.attempt, self.world.jitter(id, lease.attempt));
+                let mut ended = lease.ended(self.wait_limits(&lease, took).apply(verdict));
                 ended.timing.sent_in = Some(took);
-                let was_sent = self.world.failure_at(&self.world.messages[id], lease.attempt, self.table.now - took)
-                    != Some(FailureMode::Unreachable);
-                ended.effect =
-                    Some(Effect::none().with_last_request(LastRequest { was_sent, ..LastRequest::default() }));
+                let was_sent =
+                    self.world.was_sent(&self.world.messages[id], lease.attempt, self.table.now - took, outcome);
+                ended.report.was_sent = Some(was_sent);
                 if let (Some(InjectedDefect::EveryFailureIsTheReceivers), Verdict::Retry { reason, .. }) =
                     (self.defect, &mut ended.verdict)
                 {
@@ -205,6 +216,36 @@ impl Simulation<'_> {
                 self.store_outcome(replica, ended);
             }
         }
+    }
+
+    /// The limits that a sender knows after an attempt that `took` so long.
+    fn wait_limits(&self, lease: &Lease, took: Duration) -> WaitLimits {
+        let time_left = lease.time_left(self.world.max_age).saturating_sub(took);
+        let is_cut = self.defect != Some(InjectedDefect::NoWaitIsCut);
+        WaitLimits { time_left: is_cut.then_some(time_left), ..WaitLimits::default() }
+    }
+
+    /// Does the work of `Reads::is_refusal_doubted`, which needs a database.
+    fn is_refusal_doubted(&mut self, replica: usize, lease: &Lease, status: u16) -> bool {
+        let now = self.now();
+        let judgement = self.replicas[replica].scheduler.judge_refusal(lease.token, status, now);
+        let RefusalJudgement::AskDatabase { doubted_after, max_in_flight } = judgement else {
+            return judgement == RefusalJudgement::Doubted;
+        };
+
+        let owner = self.world.messages[lease.delivery.id.as_uuid().as_u128() as usize].owner;
+        let is_evidence = |(id, at): (&usize, &Duration)| {
+            self.world.messages[*id].owner == owner && chrono::DateTime::UNIX_EPOCH + *at >= doubted_after
+        };
+        let attempts = self.replicas.iter().flat_map(|replica| replica.attempts.values());
+        let others = attempts.filter(|(other, ..)| other.delivery.owner == lease.delivery.owner);
+        let is_doubted =
+            self.doubted.iter().any(is_evidence) || max_in_flight.is_some_and(|max| others.count() >= max as usize);
+
+        if is_doubted {
+            self.replicas[replica].scheduler.begin_doubt(lease.token, now);
+        }
+        is_doubted
     }
 
     fn begin_claim_if_wanted(&mut self, index: usize) {
@@ -264,9 +305,8 @@ impl Simulation<'_> {
     fn store_outcome(&mut self, index: usize, ended: Ended<Effect>) {
         let (id, now, settled) =
             (ended.delivery.as_uuid().as_u128() as usize, self.now(), [Settled::Recorded(Status::Pending)]);
-        let max_age = if self.defect == Some(InjectedDefect::NoWaitIsCut) { Duration::MAX } else { self.world.max_age };
-        let wait = self.replicas[index].scheduler.retry_delay(&ended, max_age, now);
-        let min_retry_delay = self.replicas[index].scheduler.min_retry_delay(&ended);
+        let wait = wait_of(ended.verdict);
+        let min_retry_delay = self.replicas[index].scheduler.policy.min_wait_after_outage(&ended);
         self.table.write_outcome(
             id,
             ended.verdict,

@@ -5,7 +5,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use super::world::{
-    FailureMode, REQUEST_TIMEOUT, RateLimit, ReceiverWorkers, SERVICE_UNAVAILABLE, SimulatedReceiver, World,
+    ConcurrencyLimit, ExcessHandling, FailureMode, REQUEST_TIMEOUT, RateLimit, ReceiverWorkers, SERVICE_UNAVAILABLE,
+    SimulatedReceiver, World,
 };
 use super::{SECOND, arrival_time, plain, replicas};
 use crate::model::scorecard::{MessageTimeline, ScorecardRow, check_rows};
@@ -107,6 +108,23 @@ fn long_backlog_scenarios() -> [(&'static str, Scenario); 3] {
         ("a long backlog, 0.1 s a request", long(20_000, Scenario::healthy(100, 0))),
         ("a long backlog, four workers, 0.2 s a request", long(2000, Scenario::overloaded(4, 200, None))),
         ("a long backlog, 0.1 s and then four workers, 0.5 s a request", collapsing),
+    ]
+}
+
+/// Receivers whose limit lies a little above one plain window.
+fn hard_limit_rows() -> Vec<ScorecardRow> {
+    let row = |name, requests, excess, millis, replicas: usize| {
+        let mut scenario = Scenario { urgent: 0..121, ..Scenario::healthy(millis, 2500) };
+        scenario.receiver.concurrency_limit = Some(ConcurrencyLimit { requests, excess });
+        build_row(name, scenario.worlds().skip(replicas - 1).take(1))
+    };
+    let ban = ExcessHandling::Ban(SECOND * 90);
+    vec![
+        row("75 workers that keep their connections, 0.75 s a request", 75, ExcessHandling::NeverAccepted, 750, 1),
+        row("75 workers that keep their connections, 0.1 s a request", 75, ExcessHandling::NeverAccepted, 100, 1),
+        row("90 s of 403 beyond 70 requests at once; one replica", 70, ban, 750, 1),
+        row("90 s of 403 beyond 70 requests at once; two replicas", 70, ban, 750, 2),
+        row("90 s of 403 beyond 140 requests at once; two replicas", 140, ban, 750, 2),
     ]
 }
 
@@ -219,6 +237,7 @@ fn the_scorecard_is_up_to_date() {
         rows.push(build_row(&format!("{name}; one replica"), scenario.worlds().take(1)));
         rows.push(build_row(&format!("{name}; three replicas"), scenario.worlds().skip(2)));
     }
+    rows.extend(hard_limit_rows());
     rows.push(build_row("30 random worlds, messages live for 5 min", (0..30).map(World::from_seed)));
     check_rows("HTTPS receivers", &rows);
 }

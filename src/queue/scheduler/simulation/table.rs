@@ -86,8 +86,7 @@ pub(in crate::queue::scheduler) fn fake_lease(id: usize, owner: usize, token: u1
         payload: String::new(),
         traceparent: None,
     };
-    let (token, age) = (ClaimToken::from_uuid(Uuid::from_u128(token)), Duration::ZERO);
-    Lease { token, attempt: 1, attempt_since_retry: 1, age, waited: age, delivery }
+    Lease::new(delivery, ClaimToken::from_uuid(Uuid::from_u128(token)))
 }
 
 impl<'a> SimulatedTables<'a> {
@@ -219,14 +218,10 @@ impl<'a> SimulatedTables<'a> {
             ClaimStatement::Probe(owners) => {
                 StatementResult::Probes(owners.iter().map(|owner| self.choose_probe(owner)).collect())
             }
-            ClaimStatement::Lease(request) if request.is_direct => {
-                StatementResult::Leased(self.lease_directly(&request, facts))
-            }
             ClaimStatement::Lease(request) => StatementResult::Leased(LeaseResult {
                 claimed: self.lease_requested(&request),
                 facts,
                 singles_left: false,
-                needs_turns: false,
                 searched_at: None,
             }),
             ClaimStatement::WriteLanes(updates) => {
@@ -280,21 +275,6 @@ impl<'a> SimulatedTables<'a> {
         ProbeChoice { owner: owner.to_owned(), from: probe.map(|id| to_timestamp(self.rows[id].ready_at)), expired }
     }
 
-    fn lease_directly(&mut self, request: &LeaseRequest, facts: ChannelFacts) -> LeaseResult {
-        let due = self.ready_ids(&self.due, request.shares[0].from).filter(|id| self.is_due(id));
-        let found = Vec::from_iter(due.take(if facts.has_lanes { 0 } else { request.slots }));
-        let owners = BTreeSet::from_iter(found.iter().map(|id| self.world.messages[*id].owner));
-        let needs_turns = found.len() == request.slots || owners.len() < found.len();
-
-        LeaseResult {
-            claimed: found.into_iter().filter(|_| !needs_turns).map(|id| self.lease_delivery(id)).collect(),
-            facts,
-            singles_left: false,
-            needs_turns,
-            searched_at: (!facts.has_lanes).then(|| to_timestamp(self.now)),
-        }
-    }
-
     fn lease_requested(&mut self, request: &LeaseRequest) -> Vec<ClaimedDelivery> {
         let may_go = |share: &&OwnerShare| share.is_allowed || !self.is_paced(owner_index(&share.owner));
         let of_share = |share: &OwnerShare| {
@@ -316,12 +296,10 @@ impl<'a> SimulatedTables<'a> {
         row.lapses = if row.token.is_some() { row.lapses + 1 } else { 0 };
         (row.token, row.attempt, row.due_at, row.since) =
             (Some(self.tokens), row.attempt + 1, self.now + LEASE_DURATION, since);
-        let mut lease = Lease {
-            attempt: row.attempt,
-            attempt_since_retry: row.attempt,
-            age: self.now - since,
-            ..fake_lease(id, message.owner, self.tokens)
-        };
+        let mut lease = fake_lease(id, message.owner, self.tokens);
+        lease.attempt = row.attempt;
+        lease.attempt_since_retry = row.attempt;
+        lease.age = self.now - since;
         let server = self.world.receivers[message.owner].shares_server_with.unwrap_or(message.owner);
         lease.delivery.destination = format!("https://server-{server}.example/");
 

@@ -11,6 +11,7 @@ use crate::model::seeded_rng::SeededRng;
 /// The maximum age in a drawn world.
 pub(super) const MAX_AGE: Duration = Duration::from_secs(300);
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The latency of a receiver before it becomes slow.
 const QUICK_LATENCY: Duration = Duration::from_millis(100);
 
@@ -18,6 +19,8 @@ const QUICK_LATENCY: Duration = Duration::from_millis(100);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum FailureMode {
     Status(u16),
+    /// A status that the channel takes as permanent.
+    Refusal(u16),
     /// It gets the request, and does not answer.
     Silent,
     /// It takes no connection, and says nothing.
@@ -59,11 +62,27 @@ pub(super) struct RateLimit {
     pub(super) period: Duration,
 }
 
+/// A receiver serves so many requests at once, and does this with further ones.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct ConcurrencyLimit {
+    pub(super) requests: usize,
+    pub(super) excess: ExcessHandling,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) enum ExcessHandling {
+    /// A worker stays with its connection, and newer requests reuse that. So a further connection is never accepted.
+    NeverAccepted,
+    /// A firewall answers all requests with a final 403 for this long.
+    Ban(Duration),
+}
+
 #[derive(Debug, Default)]
 pub(super) struct ServerLoad {
-    /// The times at which its workers, or the requests of its rate limit, are free again.
+    /// The times at which its workers, or the requests of its limit, are free again.
     free_at: Vec<Duration>,
     requests: usize,
+    banned_until: Duration,
 }
 
 pub(super) type LoadByServer = BTreeMap<usize, ServerLoad>;
@@ -76,6 +95,7 @@ pub(super) struct SimulatedReceiver {
     /// It has the host name and the workers of this other receiver.
     pub(super) shares_server_with: Option<usize>,
     pub(super) rate_limit: Option<RateLimit>,
+    pub(super) concurrency_limit: Option<ConcurrencyLimit>,
     pub(super) fault: Option<(FailureMode, Range<Duration>)>,
     /// The receiver works during this part of its fault.
     pub(super) respite: Range<Duration>,
@@ -215,6 +235,13 @@ impl World {
         of_all.map(|(fault, _)| fault).or((number <= message.declined.0).then_some(message.declined.1))
     }
 
+    /// Whether an attempt that began `at` this time got a connection.
+    pub(super) fn was_sent(&self, message: &SimulatedMessage, number: u32, at: Duration, outcome: Outcome) -> bool {
+        let has_limit = self.receivers[message.owner].concurrency_limit.is_some();
+        let was_never_accepted = has_limit && outcome == Outcome::retry(Reason::Timeout);
+        !was_never_accepted && self.failure_at(message, number, at) != Some(FailureMode::Unreachable)
+    }
+
     /// The outcome of an attempt that begins `at` this time, and how long it takes.
     pub(super) fn simulate_attempt(
         &self,
@@ -223,19 +250,22 @@ impl World {
         at: Duration,
         workload: &mut LoadByServer,
     ) -> (Outcome, Duration) {
-        let SimulatedReceiver { latency, workers, shares_server_with, rate_limit, .. } = self.receivers[message.owner];
+        let SimulatedReceiver { latency, workers, shares_server_with, rate_limit, concurrency_limit, .. } =
+            self.receivers[message.owner];
         let server = workload.entry(shares_server_with.unwrap_or(message.owner)).or_default();
         match (self.failure_at(message, number, at), workers) {
             (Some(FailureMode::Silent | FailureMode::Unreachable), _) => {
                 (Outcome::retry(Reason::Timeout), REQUEST_TIMEOUT)
             }
             (Some(FailureMode::Status(code)), _) => (Outcome::retry(status_reason(code)), latency),
+            (Some(FailureMode::Refusal(code)), _) => (Outcome::failed(status_reason(code)), latency),
             (Some(FailureMode::RetryAfter(wait)), _) => {
                 (Outcome::Retry { reason: status_reason(429), not_before: Some(wait) }, latency)
             }
-            (None, None) => match rate_limit {
-                Some(limit) => (limit.serve(&mut server.free_at, at), latency),
-                None => (Outcome::Succeeded, latency),
+            (None, None) => match (rate_limit, concurrency_limit) {
+                (Some(limit), _) => (limit.serve(&mut server.free_at, at), latency),
+                (None, Some(limit)) => limit.serve(server, at, latency),
+                (None, None) => (Outcome::Succeeded, latency),
             },
             (None, Some(workers)) => workers.serve(server, at, latency),
         }
@@ -254,6 +284,29 @@ impl RateLimit {
         }
         free_at.push(at + self.period);
         Outcome::Succeeded
+    }
+}
+
+impl ConcurrencyLimit {
+    fn serve(self, server: &mut ServerLoad, at: Duration, latency: Duration) -> (Outcome, Duration) {
+        let refusal = (Outcome::failed(status_reason(403)), QUICK_LATENCY / 5);
+        if at < server.banned_until {
+            return refusal;
+        }
+
+        server.free_at.retain(|free| *free > at);
+        if server.free_at.len() < self.requests {
+            server.free_at.push(at + latency);
+            return (Outcome::Succeeded, latency);
+        }
+
+        match self.excess {
+            ExcessHandling::NeverAccepted => (Outcome::retry(Reason::Timeout), CONNECT_TIMEOUT),
+            ExcessHandling::Ban(duration) => {
+                server.banned_until = at + duration;
+                refusal
+            }
+        }
     }
 }
 

@@ -3,7 +3,6 @@
 use postrider_actors::FindingKind;
 
 /// Says in a sentence what is wrong.
-#[doc(hidden)]
 pub const fn meaning(kind: FindingKind) -> &'static str {
     match kind {
         FindingKind::Overdue => "due and not blocked, but not claimed",
@@ -30,7 +29,6 @@ pub const fn meaning(kind: FindingKind) -> &'static str {
 }
 
 /// Says in a sentence or two what to do next.
-#[doc(hidden)]
 pub const fn next_step(kind: FindingKind) -> &'static str {
     match kind {
         FindingKind::Overdue | FindingKind::LeaseExpired => {

@@ -1,11 +1,14 @@
 //! Audits the live database: looks for guarantees that are broken.
 //!
+//! Most hosts do not need this module. The actors audit the queue by themselves, and `postrider audit` does so on
+//! request.
+//!
 //! An audit is one short transaction on one snapshot, which writes nothing and locks no row. So it judges what was true
 //! at one moment, however busy the queue is. Each check reads an index, and stops at the limit that the policy sets.
 
 mod checks;
 mod keys;
-mod messages;
+pub(crate) mod messages;
 mod rules;
 
 use std::collections::BTreeMap;
@@ -18,9 +21,6 @@ use uuid::Uuid;
 
 use crate::queue::connection::idle_transaction::EXTEND_IDLE_TIMEOUT_SQL;
 use crate::queue::inspect::channels::channels_with_rows;
-#[doc(hidden)]
-pub use crate::queue::ordering::repair::repair_keys;
-pub use crate::queue::upkeep::audit::messages::{meaning, next_step};
 
 /// The most deliveries that a finding names.
 pub const EXAMPLES: usize = 5;

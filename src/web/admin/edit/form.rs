@@ -10,6 +10,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::model::diagnosis::to_sentence;
+use crate::receivers::AccessChange;
 use crate::web::admin::fields::FormFields;
 
 const CHECKED_VALUE: &str = "yes";
@@ -53,6 +54,11 @@ impl Input {
 
     pub(super) fn textarea(name: &'static str, label: &'static str) -> Self {
         Self::new(name, label, InputKind::Lines, "")
+    }
+
+    /// A text area with one value on each line.
+    pub(super) fn lines(name: &'static str, label: &'static str, values: &[String]) -> Self {
+        Self { value: values.join("\n"), ..Self::textarea(name, label) }
     }
 
     pub(super) fn checkbox(name: &'static str, label: &'static str, is_checked: bool) -> Self {
@@ -132,6 +138,7 @@ pub(super) fn form_view(
         "unfolded": folded.iter().any(|input| !input["wrong"].is_null() || input["value"] != input["stored"]),
         "plain": plain,
         "folded": folded,
+        "unconfirmed": error.and_then(|error| error.unconfirmed).map(|change| format!("{} {}", change.added, change.disabled)),
         "wrong": error.map(|error| if is_marked { "Correct the marked field." } else { &error.message }),
     })
 }
@@ -141,6 +148,8 @@ pub(super) fn form_view(
 pub(super) struct ValidationError {
     input: Option<&'static str>,
     message: String,
+    /// The form offers a button that confirms this.
+    unconfirmed: Option<AccessChange>,
 }
 
 impl ValidationError {
@@ -149,7 +158,11 @@ impl ValidationError {
     }
 
     pub(super) fn new(why: impl Display) -> Self {
-        Self { input: None, message: to_sentence(why.to_string().trim_end_matches('.')) }
+        Self { input: None, message: to_sentence(why.to_string().trim_end_matches('.')), unconfirmed: None }
+    }
+
+    pub(super) fn unconfirmed(change: AccessChange, why: impl Display) -> Self {
+        Self { unconfirmed: Some(change), ..Self::new(why) }
     }
 
     pub(super) fn missing(input: &'static str) -> Self {
@@ -180,6 +193,12 @@ impl SubmittedForm<'_> {
 
     pub(super) fn changed_checkbox(&self, name: &str) -> Option<bool> {
         self.changed_text(name).map(|value| value == CHECKED_VALUE)
+    }
+
+    /// The change whose button the operator has pressed, or else one of nobody.
+    pub(super) fn confirmed_change(&self) -> AccessChange {
+        let (added, disabled) = self.form.get("confirmed").and_then(|text| text.split_once(' ')).unwrap_or_default();
+        AccessChange::new(added.parse().unwrap_or_default(), disabled.parse().unwrap_or_default())
     }
 
     /// The words of an input that the operator changed. Spaces or commas separate them.

@@ -104,6 +104,7 @@ impl SaveError {
             Self::Receiver(error @ ReceiverError::WouldRedirect(_)) => {
                 ValidationError::for_input("redirect", format!("{error}. Check this box, or wait until they are sent"))
             }
+            Self::Receiver(error @ ReceiverError::Unconfirmed(change)) => ValidationError::unconfirmed(change, error),
             Self::Receiver(ReceiverError::Database(error)) => {
                 let problem = PageError::from(error);
                 problem.log();

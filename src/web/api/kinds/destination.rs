@@ -3,8 +3,9 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{ApiContext, ApiError, ManagedKind, ReceiverFields, ReceiverResource, parse_field};
+use super::{ApiContext, ApiError, ReceiverFields, ReceiverResource, parse_field};
 use crate::channels::scim::{DestinationDetails, DestinationSettings, Destinations};
+use crate::receivers::AccessChange;
 use crate::web::api::enums::ScimMethod;
 
 /// The settings of a SCIM destination.
@@ -24,6 +25,17 @@ pub(in crate::web::api) struct Given {
     /// The method that changes accounts and groups. Default: `auto`.
     #[schema(value_type = Option<ScimMethod>)]
     method: Option<String>,
+    /// The ids of the groups that the destination gets with their members, in place of its present ones. A new
+    /// destination without this field gets everyone. An empty list is refused.
+    #[schema(examples(json!(["acme"])))]
+    groups: Option<Vec<String>>,
+    /// True ends the assignment of groups, so that the destination gets every account and group.
+    everyone: Option<bool>,
+    /// The most people that a change of the groups may add. With more, the response is 409 and has both numbers.
+    /// Default: 0.
+    max_added: Option<u64>,
+    /// The same for the people that it disables.
+    max_disabled: Option<u64>,
 }
 
 /// A SCIM destination. `DestinationSettings` describes its fields.
@@ -35,9 +47,10 @@ pub(in crate::web::api) struct Destination {
     authorization: String,
     #[schema(value_type = ScimMethod)]
     method: String,
+    /// Null if it gets everyone. Empty if all its groups have been removed, so that it gets nobody.
+    #[schema(required)]
+    groups: Option<Vec<String>>,
 }
-
-impl ManagedKind for Destinations {}
 
 impl ReceiverResource for Destinations {
     const REQUIRED: &'static [&'static str] = &["name", "url", "authorization"];
@@ -46,16 +59,23 @@ impl ReceiverResource for Destinations {
 
     fn parse_settings(
         _: &ApiContext,
-        Given { name, url, authorization, method }: Given,
+        Given { name, url, authorization, method, groups, everyone, max_added, max_disabled }: Given,
     ) -> Result<(Option<String>, DestinationSettings), ApiError> {
-        let method = parse_field("method", method)?;
-        Ok((url, DestinationSettings { name, authorization: parse_field("authorization", authorization)?, method }))
+        let settings = DestinationSettings {
+            name,
+            authorization: parse_field("authorization", authorization)?,
+            method: parse_field("method", method)?,
+            groups,
+            everyone: everyone.unwrap_or_default(),
+            confirmed: AccessChange::new(max_added.unwrap_or_default(), max_disabled.unwrap_or_default()),
+        };
+        Ok((url, settings))
     }
 
     fn to_response(
         common: ReceiverFields,
-        DestinationDetails { name, authorization, method, .. }: DestinationDetails,
+        DestinationDetails { name, authorization, method, groups, .. }: DestinationDetails,
     ) -> Destination {
-        Destination { common, name, authorization, method: method.to_owned() }
+        Destination { common, name, authorization, method: method.to_owned(), groups }
     }
 }

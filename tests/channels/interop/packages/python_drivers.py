@@ -2,7 +2,6 @@
 
 import asyncio
 import base64
-import gzip
 import json
 import os
 from datetime import date, timedelta
@@ -23,7 +22,7 @@ from postrider import AsyncRecorder, Attachment, Erasure, Recorder, Result, Seal
 from postrider.testing import recorded_mail, recorded_mail_async
 from psycopg.rows import dict_row
 from python_django import django_database
-from stage import ECHO, OLD_SCHEMA, SEAL_KEY, SHOWN_PATHS, VECTORS, printed
+from stage import ECHO, SEAL_KEY, SHOWN_PATHS, VECTORS, printed
 
 KEY = SealKey.from_file(SEAL_KEY)
 MIME = b"From: post@shop.example\r\nSubject: Hi\r\n\r\n100% \\x00\r\n"
@@ -159,20 +158,18 @@ class Drivers(TestCase):
 
         connection.execute(ECHO.read_text())
         kept = [echo(call, "t") for call in calls]
-        connection.execute("drop function postrider.call_with_texts")
-        self.assertEqual(kept, [echo(call, "f") for call in calls])
+        with mock.patch.dict("postrider._sql._FORMS", clear=True):
+            self.assertEqual(kept, [echo(call, "f") for call in calls])
 
-    def test_the_common_calls_work_before_the_database_is_migrated(self) -> None:
-        connection = self.connected(psycopg.connect(django_database().url))
-        connection.execute("drop schema postrider, postrider_identity cascade")
-        connection.execute(gzip.decompress(OLD_SCHEMA.read_bytes()))
-        recorder = Recorder(connection, seal_key=KEY)
-
-        self.assertRaises(psycopg.errors.InvalidParameterValue, recorder.send_mail, "eve", mime=MIME)
-        ids = recorder.send_mail("ada@club.test", subject="a", text="b", max_age=300)
-        ids.append(recorder.log_out_client("own", "https://127.0.0.1:9/", 7))
-        self.assertCountEqual([result.channel for result in recorder.results(ids)], ["email", "backchannel_logout"])
-        self.assertEqual((recorder.send_webhook("nobody", "a.b", {}), recorder.log_out(7, client="nobody")), (0, 0))
+    def test_a_schema_that_is_too_old_or_missing_asks_for_a_migration(self) -> None:
+        url = django_database().url
+        for connection in (self.connected(psycopg.connect(url)), self.connected(psycopg2.connect(url))):
+            for drop in ("function postrider.call_with_texts", "schema postrider, postrider_identity cascade"):
+                connection.cursor().execute(f"drop {drop}")
+                with self.assertRaisesRegex((psycopg.Error, psycopg2.Error), "too old.*`postrider migrate`") as refused:
+                    Recorder(connection, seal_key=KEY).send_mail("ada@club.test", subject="a", text="b")
+                self.assertNotIn("ada@club.test", str(refused.exception))
+            connection.rollback()
 
     async def test_an_asynchronous_connection_records_too(self) -> None:
         async with await psycopg.AsyncConnection.connect(django_database().url) as connection:

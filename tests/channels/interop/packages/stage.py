@@ -28,8 +28,6 @@ VECTORS = ROOT / "tests/data/sealed_mail.json"
 VERDICTS = ROOT / "tests/data/mail_verdicts.json"
 SHOWN_PATHS = ROOT / "tests/data/shown_paths.json"
 ECHO = HERE / "echo.sql"
-# The last schema without `call_with_texts`.
-OLD_SCHEMA = ROOT / "tests/data/releases/0.10.0.sql.gz"
 PROGRAM = os.environ.get("TEST_PROGRAM", "")
 ROOTS = os.environ.get("TEST_ROOTS", "")
 # The tests' own flit and TypeScript build the packages.
@@ -64,7 +62,7 @@ def run(*command: str | Path, **variables: str) -> str:
 
 def build(kind: str) -> str:
     """Builds a package and returns its file."""
-    return run(ROOT / "scripts/build-packages.sh", "built", kind, **TOOLS)
+    return run(ROOT / "scripts/dist/build-packages.sh", "built", kind, **TOOLS)
 
 
 def make_seal_key() -> None:
@@ -109,7 +107,7 @@ class Postrider:
         """Adds a client, an endpoint of the owner 42 and a stream. Tests roll back what they record for them."""
         nowhere = "https://127.0.0.1:9/"
         self.command("clients", "add", "registered", "--logout-uri", nowhere, *LOOPBACK)
-        self.command("webhooks", "add", "--owner", "42", "--url", nowhere, *LOOPBACK)
+        self.command("webhooks", "add", "--customer", "42", "--url", nowhere, *LOOPBACK)
         self.command("streams", "add", "--name", "watch", "--audience", "watch", "--url", nowhere, *LOOPBACK)
 
     def count(self, rows: str) -> int:

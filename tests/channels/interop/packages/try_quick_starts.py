@@ -5,7 +5,7 @@ The reader has no cargo and no database. Servers get ports that the system choos
 usage: try_quick_starts.py [FOLDER]
 
     The reader is not root, and installs the files of `make dist` in place of the git URLs. Without FOLDER,
-    TEST_PROGRAM is packed. pip and npm take all other packages from the downloads of scripts/install-quick-starts.sh.
+    TEST_PROGRAM is packed. pip and npm take all other packages from the downloads of scripts/install/quick-starts.sh.
 
 usage: try_quick_starts.py --from-git
 
@@ -72,7 +72,7 @@ def within_reach(program: Path, home: Path) -> Path:
 
 def prepare(home: Path) -> dict[str, str]:
     """Fills the reader's home, and returns the reader's variables."""
-    assert DOWNLOADS.exists(), f"{DOWNLOADS} is missing: run scripts/install-test-peers.sh"
+    assert DOWNLOADS.exists(), f"{DOWNLOADS} is missing: run scripts/install/test-peers.sh"
     shutil.copytree(DOWNLOADS, home / "downloads")
     (home / "bin").mkdir()
     (home / "bin/python3").symlink_to(within_reach(ROOT / "target/python-peers/newest/bin/python", home))
@@ -99,7 +99,7 @@ def from_files(home: Path) -> dict[str, str]:
     if sys.argv[1:]:
         shutil.copytree(sys.argv[1], home / "dist")
     else:
-        run(ROOT / "scripts/dist.sh", PROGRAM, home / "dist", "python", "node", **TOOLS)
+        run(ROOT / "scripts/dist/dist.sh", PROGRAM, home / "dist", "python", "node", **TOOLS)
     return {
         "HOME": str(home),
         "TMPDIR": str(home),

@@ -24,7 +24,6 @@ from stage import (  # noqa: E402
     ECHO,
     HERE,
     LOOPBACK,
-    OLD_SCHEMA,
     PROGRAM,
     REPLICA,
     ROOT,
@@ -118,7 +117,7 @@ class Drivers(unittest.TestCase):
     def test_the_recorder_and_the_seal_pass_their_tests(self) -> None:
         postrider.add_receivers()
         cases = {"TEST_SHOWN_PATHS": str(SHOWN_PATHS), "TEST_UNPADDED": str(ROOT / "tests/data/unpadded_keys.json")}
-        cases |= {"TEST_ECHO": str(ECHO), "TEST_OLD_SCHEMA": str(OLD_SCHEMA)}
+        cases |= {"TEST_ECHO": str(ECHO)}
         run("node", "recorder.test.js", TEST_VECTORS=str(VECTORS), **cases)
 
 

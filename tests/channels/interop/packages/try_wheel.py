@@ -56,7 +56,7 @@ def make_project(python: Path, has_mailers: bool) -> None:
 
 def passes_with(libraries: str) -> bool:
     python = ROOT / "target/python-peers" / libraries / "bin/python"
-    assert python.exists(), f"{python} is missing: run scripts/install-python-peers.sh"
+    assert python.exists(), f"{python} is missing: run scripts/install/python-peers.sh"
     Path(libraries).mkdir()
     os.chdir(libraries)
     Path(".postrider").symlink_to("../.postrider")

@@ -62,7 +62,7 @@ impl Server {
 
     fn install(kind: Kind, onward_port: u16, limit: Option<Limit>) -> Self {
         let packages = installed().join("mail-servers");
-        assert!(packages.exists(), "{} is missing: run scripts/install-test-peers.sh", packages.display());
+        assert!(packages.exists(), "{} is missing: run scripts/install/test-peers.sh", packages.display());
         let name = kind.name().to_lowercase();
         let (folder, port) = (Folder::new(&name), free_port());
         folder.write("log", "");

@@ -12,7 +12,8 @@ mod peer;
 use std::collections::BTreeSet;
 
 use chrono::TimeDelta;
-use postrider::channels::logout::{FORM_CONTENT_TYPE, InvalidSubject, LogoutSubject, LogoutToken, logout_token_form};
+use postrider::channels::logout::{InvalidSubject, LogoutSubject, LogoutToken};
+use postrider::internal::{FORM_CONTENT_TYPE, logout_token_form};
 use postrider::keys::signing::{SigningAlgorithm, SigningKeys};
 use postrider_actors::{DeliveryId, Reason};
 use serde_json::{Map, Value, json};

@@ -10,6 +10,7 @@ use postrider::channels::mail::smtp::{Relay, Smtp};
 use postrider::channels::{Announcement, Email};
 use postrider::identity::ReferenceDirectory;
 use postrider::internal::with_exceedable_slots;
+use postrider::send::Outbox;
 use postrider::{Channel, ChannelPolicy, Channels, Subsystem, SubsystemConfig};
 use postrider_actors::{Backoff, EngineConfig};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -123,7 +124,7 @@ async fn deliver_with_slots(
     let world = MailFixture::new(Arc::new(ReferenceDirectory)).await;
     let mut connection = world.pooled().await;
     for mail in mails {
-        mail.send(&mut connection).await.unwrap();
+        Outbox::new().send(&mut connection, mail).await.unwrap();
     }
 
     let email: Arc<dyn Channel> = Arc::new(Email::without_links(world.mailer(Some(smtp.clone()))));

@@ -3,9 +3,8 @@
 
 use async_trait::async_trait;
 use chrono::{DateTime, Utc};
-use postrider::channels::mail::links::TokenDigest;
 use postrider::identity::directory::{
-    Addressee, AnnouncementMail, Directory, LinkRecipient, Notice, NotificationMail, RecoveryRecipient,
+    Addressee, AnnouncementMail, Directory, LinkRecipient, Notice, NotificationMail, RecoveryRecipient, TokenDigest,
 };
 use postrider::identity::{AccountId, AddressId, AnnouncementId, NotificationId, RecoveryId};
 use sqlx::PgConnection;

@@ -5,11 +5,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use postrider::channels::mail::content::{Letterhead, Renderer};
-use postrider::channels::mail::links::{LinkKey, LinkKeys, Links, Pages};
+use postrider::channels::mail::links::{LinkKeys, Links, Pages};
 use postrider::channels::mail::smtp::{Relay, Smtp};
 use postrider::channels::mail::{self, EmailAddress, Mailer};
 use postrider::channels::{Announcement, Email};
 use postrider::identity::directory::Directory;
+use postrider::keys::link_key::LinkKey;
 use postrider::local::mailbox::{Mailbox, Received};
 use postrider::queue::{self, DeliveryRow};
 use postrider::{Channel, Channels, Event, Recorder, Subsystem, SubsystemConfig};

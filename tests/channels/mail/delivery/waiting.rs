@@ -6,6 +6,7 @@ use postrider::channels::mail::Mail;
 use postrider::host::testing::{Chaos, Moment};
 use postrider::identity::ReferenceDirectory;
 use postrider::queue::{self, Why};
+use postrider::send::Outbox;
 use postrider::{Subsystem, SubsystemConfig};
 use postrider_actors::{DeliveryId, EngineConfig};
 use sqlx::AssertSqlSafe;
@@ -20,7 +21,7 @@ const LIMITED: &str = "last_error = 'sending_limit'";
 const NOT_DUE: &str = "due_at = now() + '89 s', ready_at = now() + '89 s'";
 
 async fn send(world: &MailFixture, to: &str) -> DeliveryId {
-    Mail::new("Code", "Text").to(to).send(&mut *world.pooled().await).await.unwrap()[0]
+    Outbox::new().send(&mut *world.pooled().await, Mail::new("Code", "Text").to(to)).await.unwrap()[0]
 }
 
 async fn set(world: &MailFixture, id: DeliveryId, columns: &str) {

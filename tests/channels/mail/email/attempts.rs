@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use postrider::channels::EmailPayload;
+use postrider::channels::mail::EmailPayload;
 use postrider::identity::directory::Notice;
 use postrider::identity::{AccountId, NotificationId};
 use postrider::{Subsystem, SubsystemConfig};

@@ -3,7 +3,8 @@
 use std::collections::HashSet;
 
 use chrono::TimeDelta;
-use postrider::channels::mail::{AddressError, ComposeError, EmailAddress, check_header_text};
+use postrider::channels::mail::{AddressError, ComposeError, EmailAddress};
+use postrider::internal::check_header_text;
 use postrider_actors::Reason;
 
 use crate::mail::message::corpus::corpus;

@@ -212,12 +212,12 @@ async fn smtp_message_34_dots_are_doubled_and_the_end_comes_once() {
 async fn smtp_message_35_no_lone_cr_or_lf_is_ever_sent() {
     let message = message_with("user@rcpt.example", "a\n.\nb\r.\rc\r\n.\nd\r\n.\re");
     let server = Server::like(Script::clear()).await;
-    let outcome = Smtp::new(server.config()).unwrap().send(&message).await;
+    assert_eq!(Smtp::new(server.config()).unwrap().send(&message).await, Outcome::Succeeded);
     let sent = server.log().connections().into_iter().flat_map(|seen| seen.clear).collect::<Vec<u8>>();
     let text = String::from_utf8(sent).unwrap();
     assert!(!text.replace("\r\n", "").contains(['\r', '\n']), "{text:?}");
-    assert!(server.log().messages().len() <= 1);
-    assert!([Outcome::Succeeded, Outcome::failed(Reason::InvalidMessage)].contains(&outcome), "{outcome:?}");
+    assert_eq!(text.matches("\r\n.\r\n").count(), 1, "only the end of the content: {text:?}");
+    assert_eq!(server.log().messages().len(), 1);
 }
 
 #[tokio::test]

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, Instant};
 
 use postrider::Limits;
-use postrider::channels::scim::{CompareError, Comparison, Difference, pause_destination, remove_destination, resend};
+use postrider::channels::scim::{CompareError, Comparison, Destinations, Difference, resend};
 use postrider::identity::ReferenceDirectory;
 use postrider::queue::{self, Operator};
 use postrider_actors::DeliveryId;
@@ -320,11 +320,11 @@ async fn a_held_destination_is_read_and_a_removed_one_is_not_repaired() {
     let site = Imitated::new(PLAIN).await;
     site.staff().await;
     let (world, connection) = (&site.world, &mut site.world.database.connect().await);
-    pause_destination(connection, site.destination, true).await.unwrap();
+    support::receivers::hold(&Destinations, connection, site.destination).await;
     site.mock.set("ada", "active", json!(false));
     let comparison = world.compare(site.destination).await;
     assert_eq!(found(&comparison), ["Update ada active"]);
-    assert!(remove_destination(connection, site.destination).await.unwrap());
+    support::receivers::remove(&Destinations, connection, site.destination).await;
     let repaired = world.channel().repair(connection, &world.recorder, &comparison, &mut |_| ()).await;
     assert!(matches!(repaired, Err(CompareError::NoDestination)), "{repaired:?}");
 }
@@ -396,8 +396,7 @@ async fn a_takeover_links_what_is_proven_and_is_recorded() {
     let there = mock.named("ada");
     assert_eq!([&there["id"], &there["externalId"], &there["active"]], [&json!(remote_id), &json!(ada), &json!(false)]);
     assert_eq!((mock.members("Staff"), &mock.resources("Users")[1..]), (vec!["ada".to_owned()], &untouched.0[1..]));
-    let acts = queue::operator_acts(&mut world.database.connect().await, 10).await.unwrap();
-    let acts: Vec<String> = acts.iter().map(|act| format!("{} {}", act.by(), act.words())).collect();
+    let acts = support::operator_actions(&mut world.database.connect().await).await;
     assert_eq!(acts, ["olga took over 2 users and groups at app"]);
 
     site.world.linking_by_name = vec![site.destination];

@@ -4,6 +4,7 @@
 //! `SCIM_SEEDS=0..500` runs other seeds. `SCIM_SEEDS=17` prints that seed's journal, and `SCIM_SHRINK=yes` first drops
 //! each step and quirk that its first violation does not need. `SCIM_SHRINK=LockedOut` chooses the violation.
 
+mod assignments;
 mod clock;
 mod destination;
 mod host;

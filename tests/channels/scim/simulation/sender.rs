@@ -12,7 +12,7 @@ use postrider::Channel;
 use postrider::channels::Scim;
 use postrider::queue::{Effect, Reads};
 use postrider_actors::{
-    Attempted, Backoff, ChannelPolicy, Ended, Jitter, Lease, Outcome, Queue, Reason, Search, Verdict,
+    Attempted, Backoff, ChannelPolicy, Jitter, Lease, Outcome, Queue, Reason, RecordOptions, Search, Verdict,
 };
 use sqlx::PgPool;
 use uuid::Uuid;
@@ -82,7 +82,7 @@ pub struct Sender<'a> {
 impl<'a> Sender<'a> {
     pub fn new(stage: &'a Stage, destination: Arc<Mutex<Destination>>, seed: u64) -> Self {
         let channel = stage.fixture.channel();
-        let (policy, _) = channel.policy().for_engine();
+        let policy = channel.policy().for_engine();
         Self {
             stage,
             channel,
@@ -245,7 +245,9 @@ impl<'a> Sender<'a> {
             *wait = REAL_WAIT;
         }
 
-        self.stage.queue.record(&self.policy, &[Ended { effect, ..lease.ended(verdict) }]).await.unwrap();
+        let mut ended = lease.ended(verdict);
+        ended.effect = effect;
+        self.stage.queue.record(&self.policy, &[ended], RecordOptions::default()).await.unwrap();
         if let Some(due_at) = due_at {
             clock::end_wait_at(self.pool(), id, due_at).await;
         }

@@ -10,6 +10,9 @@ use sqlx::postgres::PgPoolOptions;
 use super::host::{GROUPS, Subject, all_people};
 use crate::scim::fixture::{SOON, ScimFixture};
 
+/// The subject of the delivery that follows a change of the destination's groups.
+const REVIEW: Subject = "assignment";
+
 pub struct Stage {
     pub fixture: ScimFixture,
     pub queue: PgQueue,
@@ -41,7 +44,7 @@ impl Stage {
             queue: PgQueue::new(queue::pool_options(SOON).connect_lazy_with(fixture.database.options())),
             attempt_pool: RefCell::new(new_pool(&fixture)),
             operator_pool: PgPool::connect_lazy(&fixture.database.url()).unwrap(),
-            subjects: ids.into_iter().zip(all_people().chain(GROUPS)).collect(),
+            subjects: ids.into_iter().zip(all_people().chain(GROUPS)).chain([(REVIEW.to_owned(), REVIEW)]).collect(),
             // This role turns off triggers and foreign keys.
             clearing: format!("begin; set local session_replication_role = replica; {deletions} commit"),
             fixture,

@@ -5,8 +5,9 @@ use std::mem::take;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use postrider::channels::Scim;
-use postrider::channels::scim::{Action, ChangeMethod, Comparison, Destinations, Gap, resend, set_change_method};
+use postrider::channels::scim::{Action, ChangeMethod, Comparison, Destinations, Gap, resend};
 use postrider::identity::{DestinationId, ReferenceDirectory};
+use postrider::internal::set_change_method;
 use postrider::queue::{self, Operator};
 use postrider::receivers;
 use postrider_actors::DeliveryId;

@@ -6,16 +6,14 @@ mod networks;
 mod supervision;
 mod tasks;
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
-use postrider::host::channel::{Channel, Channels};
 use postrider::host::testing::{answer, deliver_all};
 use postrider::queue::{self, Operator};
-use postrider::{SetupError, Subsystem, SubsystemConfig};
+use postrider::{Channel, Channels, SetupError, Subsystem, SubsystemConfig};
 use postrider_actors::laws::{Harness, channel, channel_named, wishes};
-use postrider_actors::{ActorState, ChildId, ConfigError, EngineConfig, Queue, Search, Status};
-use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
+use postrider_actors::{ActorState, ChildId, ConfigError, EngineConfig, Queue, RecordOptions, Search, Status};
 
 use crate::queue::harness::{Postgres, Wished, Wishing, postgres};
 use support::eventually;
@@ -119,80 +117,6 @@ async fn without_wake_ups_polling_alone_delivers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn cleanup_deletes_old_events_only_if_the_subsystem_has_a_retention_for_them() {
-    let postgres = postgres().await;
-    let database = &postgres.database;
-    // Cleanup also reads the age from the id, so these ids are years old.
-    let events = "insert into postrider.events (id, kind, payload, recorded_at)
-                  select ('0190' || substr(gen_random_uuid()::text, 5))::uuid, 'happened', to_jsonb(days), now() - days * interval '1 day'
-                    from unnest(array[29, 31]) as days";
-    database.execute(events).await;
-    for (keep_events, expected) in [(None, "29 31"), (Some(Duration::from_secs(30 * 86_400)), "29")] {
-        // Cleanup deletes an idle lane last.
-        let lane =
-            "insert into postrider.delivery_lanes (channel, owner, turn_at) values ('gone', 'idle', '2020-01-01')";
-        database.execute(lane).await;
-        let engine = EngineConfig { cleanup_interval: Duration::from_millis(200), ..EngineConfig::default() };
-        let config = SubsystemConfig { engine, ..SubsystemConfig::default() };
-        let starting =
-            Subsystem::spawn_with_event_retention(database.options(), channels(&["laws"]), config, keep_events);
-        let here = starting.await.unwrap();
-        let is_done = "select not exists (select from postrider.delivery_lanes)";
-        eventually(SOON, "cleanup is done", async || database.scalar::<bool>(is_done).await).await;
-        let left = "select string_agg(payload::text, ' ' order by recorded_at desc) from postrider.events where kind = 'happened'";
-        assert_eq!(database.scalar::<String>(left).await, expected);
-        here.shut_down().await;
-    }
-}
-
-/// A host's own supervisor.
-struct Parent(Arc<Mutex<Vec<&'static str>>>);
-
-impl Actor for Parent {
-    type Msg = ();
-    type State = ();
-    type Arguments = ();
-
-    async fn pre_start(&self, _me: ActorRef<()>, (): ()) -> Result<(), ActorProcessingErr> {
-        Ok(())
-    }
-
-    async fn handle_supervisor_evt(
-        &self,
-        _me: ActorRef<()>,
-        event: SupervisionEvent,
-        _state: &mut (),
-    ) -> Result<(), ActorProcessingErr> {
-        match event {
-            SupervisionEvent::ActorTerminated(..) => self.0.lock().unwrap().push("terminated"),
-            SupervisionEvent::ActorFailed(..) => self.0.lock().unwrap().push("failed"),
-            _ => {}
-        }
-        Ok(())
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_linked_subsystem_notifies_its_parent_and_stops_with_it() {
-    let postgres = postgres().await;
-    let heard = Arc::new(Mutex::new(Vec::new()));
-    let (parent, _) = Actor::spawn(None, Parent(Arc::clone(&heard)), ()).await.unwrap();
-    let linked = async || {
-        let (options, config) = (postgres.database.options(), SubsystemConfig::default());
-        Subsystem::spawn_linked(options, channels(&["laws"]), config, parent.get_cell()).await.unwrap()
-    };
-    linked().await.shut_down().await;
-    eventually(SOON, "the parent hears of an orderly end", async || heard.lock().unwrap().len() == 1).await;
-    linked().await.kill(&ChildId::Supervisor);
-    eventually(SOON, "the parent hears of a crash", async || heard.lock().unwrap().len() == 2).await;
-    let last = linked().await;
-    parent.stop(None);
-    tokio::time::timeout(SOON, last.ended()).await.expect("ends with its parent");
-    assert!(last.health().tree.actors.iter().all(|actor| actor.state == ActorState::Stopped));
-    assert_eq!(last.shut_down().await.aborted_attempts, 0);
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn health_lists_every_actor_of_the_supervision_tree() {
     let postgres = postgres().await;
     let here = subsystem(&postgres, SubsystemConfig::default()).await;
@@ -291,7 +215,7 @@ async fn an_actor_killed_inside_a_database_call_leaves_no_connection_in_an_open_
     let ended = lease.ended(postrider_actors::Verdict::Succeeded);
     let recording = tokio::spawn({
         let queue = Arc::clone(&queue);
-        async move { queue.record(&channel(), &[ended]).await.map(|_| ()) }
+        async move { queue.record(&channel(), &[ended], RecordOptions::default()).await.map(|_| ()) }
     });
     let state = |wanted: &'static str| {
         let pool = postgres.database.pool().clone();

@@ -1,7 +1,9 @@
 //! Tokens of verification and recovery links, and the keys that make them.
 
-use postrider::channels::mail::links::{LinkKey, LinkKeys, LinkToken, NoLinkKeys, TokenDigest};
+use postrider::channels::mail::links::{LinkKeys, LinkToken, NoLinkKeys};
+use postrider::identity::directory::TokenDigest;
 use postrider::identity::{AccountId, AddressId, RecoveryId};
+use postrider::keys::link_key::LinkKey;
 use uuid::Uuid;
 
 /// A key of 32 times this byte.

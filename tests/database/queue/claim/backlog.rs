@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use postrider_actors::laws::{Harness, channel, wishes};
-use postrider_actors::{Lease, Outcome, Queue, Reason, Search, Settled, Status, Verdict};
+use postrider_actors::{Lease, Outcome, Queue, Reason, RecordOptions, Search, Settled, Status, Verdict};
 use serde_json::Value;
 use tokio::sync::Semaphore;
 
@@ -25,7 +25,7 @@ async fn claim(explained: &Explained, slots: usize) -> Vec<Lease> {
 
 async fn record(explained: &Explained, leases: &[Lease], verdict: Verdict) {
     let ended: Vec<_> = leases.iter().map(|lease| lease.ended(verdict)).collect();
-    let recorded = explained.queue.record(&channel(), &ended).await.unwrap();
+    let recorded = explained.queue.record(&channel(), &ended, RecordOptions::default()).await.unwrap();
     assert!(recorded.settled.iter().all(|settled| matches!(settled, Settled::Recorded(_))));
 }
 

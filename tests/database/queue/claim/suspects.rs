@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use postrider::queue::PgQueue;
 use postrider_actors::laws::{Harness, channel, wishes};
-use postrider_actors::{Lease, Queue, Search, Settled, Status, Verdict};
+use postrider_actors::{Lease, Queue, RecordOptions, Search, Settled, Status, Verdict};
 
 use crate::queue::harness::{Postgres, postgres};
 use support::eventually;
@@ -37,7 +37,7 @@ async fn after_two_crashes_in_a_row_suspects_are_sent_one_at_a_time() {
         let others = claim(queue).await;
         assert_eq!(others.iter().map(|lease| lease.delivery.id).collect::<Vec<_>>(), fresh);
         let ended: Vec<_> = suspect.iter().chain(&others).map(|lease| lease.ended(Verdict::Succeeded)).collect();
-        let recorded = queue.record(&channel(), &ended).await.unwrap();
+        let recorded = queue.record(&channel(), &ended, RecordOptions::default()).await.unwrap();
         assert_eq!(recorded.settled, [Settled::Recorded(Status::Succeeded); 3]);
         // The claimer looks again at once, and that search finds the next one.
         assert_eq!(queue.next_look(&channel().name), Some(Duration::ZERO));
@@ -55,7 +55,8 @@ async fn the_next_suspect_waits_until_the_outcome_of_the_last_one_is_written() {
     let harmless = claim(queue).await.remove(0);
     let lock = sqlx::query("select from postrider.deliveries where id = $1 for update");
     lock.bind(harmless.delivery.id.as_uuid()).execute(&mut *host).await.unwrap();
-    let recorded = queue.record(&channel(), &[harmless.ended(Verdict::Succeeded)]).await.unwrap();
+    let recorded =
+        queue.record(&channel(), &[harmless.ended(Verdict::Succeeded)], RecordOptions::default()).await.unwrap();
     assert_eq!(recorded.settled, [Settled::Unrecorded]);
     assert_eq!(claim(queue).await, []);
     host.rollback().await.unwrap();
@@ -79,7 +80,11 @@ async fn a_poison_delivery_is_not_claimed_first_after_every_crash() {
         for _ in 1..ids.len() {
             let lease = next(&postgres.queue).await;
             assert_ne!(lease.delivery.id, guilty, "with {slots} slots");
-            postgres.queue.record(&channel(), &[lease.ended(Verdict::Succeeded)]).await.unwrap();
+            postgres
+                .queue
+                .record(&channel(), &[lease.ended(Verdict::Succeeded)], RecordOptions::default())
+                .await
+                .unwrap();
         }
     }
 }
@@ -102,7 +107,7 @@ async fn only_the_poison_delivery_is_set_aside() {
                 break;
             }
             let ended: Vec<_> = leases.iter().map(|lease| lease.ended(Verdict::Succeeded)).collect();
-            process.record(&channel(), &ended).await.unwrap();
+            process.record(&channel(), &ended, RecordOptions::default()).await.unwrap();
         }
         postgres.let_pass(LEASE).await;
     }

@@ -18,8 +18,9 @@ async fn work(postgres: &Postgres, queue: &PgQueue, key: &str) {
     postgres.ask("laws", vec![delivery("owner", "subject"); 301]).await;
     for search in [Search::All, Search::Ahead, Search::Ahead, Search::Ahead] {
         for lease in queue.claim(&channel().name, 10.try_into().unwrap(), LEASE, search).await.unwrap() {
-            let ended = postrider_actors::Ended { ordered: search == Search::All, ..lease.ended(Verdict::Succeeded) };
-            queue.record_with(&channel(), &[ended], HANDOVER).await.unwrap();
+            let mut ended = lease.ended(Verdict::Succeeded);
+            ended.ordered = search == Search::All;
+            queue.record(&channel(), &[ended], HANDOVER).await.unwrap();
         }
     }
 }
@@ -39,15 +40,20 @@ async fn plans_of_a_small_table_read_few_rows_of_a_large_one() {
         fill(&large.postgres).await;
         large.plans.take();
         work(&large.postgres, &queue, "late").await;
+
+        let mut judged = 0;
         for plan in large.plans.take() {
             for node in nodes(&plan["Plan"]).into_iter().filter(|node| node["Relation Name"] == "deliveries") {
-                let number = |name: &str| node[name].as_f64().unwrap_or_default();
-                let read = (number("Actual Rows") + number("Rows Removed by Filter")) * number("Actual Loops");
+                // Only a node with a filter has this count.
+                let removed = node["Rows Removed by Filter"].as_f64().unwrap_or_default();
+                let read = (node["Actual Rows"].as_f64().unwrap() + removed) * node["Actual Loops"].as_f64().unwrap();
+                judged += usize::from(read > 0.0);
                 assert!(read == 0.0 || node["Index Name"] != "deliveries_by_status", "it has the id last: {plan:#}");
                 // The due index has 1,500 leased deliveries of the channel. Any wrong way leads over 15,000 or more.
                 // The small size has a fifth of each.
                 assert!(read <= sized(1_300.0, 2_500.0), "after {statistics}: {node:#} in {}", plan["Query Text"]);
             }
         }
+        assert!(judged > 0, "no plan has read a delivery");
     }
 }

@@ -6,7 +6,7 @@ use postrider::primary::Primary;
 use postrider::queue::Effect;
 use postrider::{Subsystem, SubsystemConfig};
 use postrider_actors::laws::{Harness, channel, wishes};
-use postrider_actors::{Ended, Outcome, Queue, Search, Settled, Verdict};
+use postrider_actors::{Outcome, Queue, RecordOptions, Search, Settled, Verdict};
 use sqlx::postgres::PgPoolOptions;
 
 use crate::queue::by_hand::delivery;
@@ -101,7 +101,7 @@ async fn claims_and_recordings_share_a_connection_without_changing_its_settings(
     postgres.record(wishes(2, None)).await;
     for _ in 0..2 {
         let leases = queue.claim(&channel().name, 1.try_into().unwrap(), SOON, Search::All).await.unwrap();
-        queue.record(&channel(), &[leases[0].ended(Verdict::Succeeded)]).await.unwrap();
+        queue.record(&channel(), &[leases[0].ended(Verdict::Succeeded)], RecordOptions::default()).await.unwrap();
     }
     let noted = sqlx::query_scalar::<_, String>("select subject from postrider.deliveries order by 1");
     assert_eq!(noted.fetch_all(postgres.database.pool()).await.unwrap(), ["0", "7s"]);
@@ -122,10 +122,16 @@ async fn a_recording_with_many_slow_effects_returns_those_that_it_has_committed(
         let slow = sqlx::raw_sql("set local statement_timeout = 0; select pg_sleep(0.3)");
         Box::pin(async move { Ok(slow.execute(connection).await.map(drop)?) })
     });
-    let mut left: Vec<_> =
-        leases.iter().map(|lease| Ended { effect: Some(slow.clone()), ..lease.ended(Verdict::Succeeded) }).collect();
+    let mut left: Vec<_> = leases
+        .iter()
+        .map(|lease| {
+            let mut ended = lease.ended(Verdict::Succeeded);
+            ended.effect = Some(slow.clone());
+            ended
+        })
+        .collect();
     for _ in 0..2 {
-        let settled = queue.record(&channel(), &left).await.unwrap().settled;
+        let settled = queue.record(&channel(), &left, RecordOptions::default()).await.unwrap().settled;
         let done = settled.iter().take_while(|settled| matches!(settled, Settled::Recorded(_))).count();
         assert!((1..10).contains(&done) && settled[done] == Settled::Unrecorded, "{settled:?}");
         left.drain(..=done);

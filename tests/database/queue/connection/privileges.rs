@@ -5,7 +5,9 @@ use std::future::Future;
 
 use postrider::channels::mail::Mail;
 use postrider::identity::owner_of_mail;
-use postrider::queue::{MissingRights, check_function_privileges};
+use postrider::internal::check_function_privileges;
+use postrider::queue::MissingRights;
+use postrider::send::Outbox;
 use postrider::{Subsystem, SubsystemConfig};
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{AssertSqlSafe, ConnectOptions};
@@ -148,12 +150,12 @@ async fn a_long_delay_is_judged_for_a_role_with_the_grants_of_any_release() {
             postrider::migrate(owner).await.unwrap();
             let connection = &mut options.connect().await.unwrap();
             let mail = Mail::new("s", "t").to("ada@rcpt.example").after(std::time::Duration::from_secs(7 * 86_400));
-            mail.clone().send(connection).await.unwrap();
+            Outbox::new().send(connection, mail.clone()).await.unwrap();
             let declare = "insert into postrider.channels values ('email', '1 day', '{}', now())";
             sqlx::query(declare).execute(database.pool()).await.unwrap();
-            mail.clone().send(connection).await.unwrap();
+            Outbox::new().send(connection, mail.clone()).await.unwrap();
             let too_short = mail.with_max_age(std::time::Duration::from_secs(86_400));
-            let refused = format!("{:?}", too_short.send(connection).await.unwrap_err());
+            let refused = format!("{:?}", Outbox::new().send(connection, too_short).await.unwrap_err());
             assert!(refused.contains("the delay reaches the maximum age"), "{refused}");
         })
         .await;
@@ -186,7 +188,7 @@ async fn a_role_without_schema_usage_is_refused_with_the_grant() {
 #[tokio::test]
 async fn a_role_without_rights_on_accounts_finds_the_owner_of_mail_by_its_address() {
     let database = support::database().await;
-    Mail::new("Code", "Text").to("ada@rcpt.example").send(&mut database.connect().await).await.unwrap();
+    Outbox::new().send(&mut database.connect().await, Mail::new("Code", "Text").to("ada@rcpt.example")).await.unwrap();
     let grants = [
         "usage on schema postrider",
         "select on all tables in schema postrider",

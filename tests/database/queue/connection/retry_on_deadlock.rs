@@ -8,8 +8,7 @@ use std::time::{Duration, Instant};
 use postrider::queue::{self, OperateError, PgQueue, Relocation};
 use postrider_actors::laws::{Harness, channel, channel_named, wishes};
 use postrider_actors::{
-    DeliveryId, Outcome, Queue, QueueError, Reason, RecordOptions, Recorded, Retention, Search, Settled, Status,
-    Verdict,
+    DeliveryId, Outcome, Queue, QueueError, Reason, RecordOptions, Retention, Search, Settled, Status, Verdict,
 };
 use sqlx::{AssertSqlSafe, PgPool};
 
@@ -83,7 +82,7 @@ impl Session {
                 leases.iter().map(|lease| lease.ended(verdicts[self.rng.index(verdicts.len())])).collect();
             // The leases of successors run out.
             let options = RecordOptions { hand_over: Some(lease), instead_of_claim: false };
-            let (recorded, _) = self.queue.record_with(&channel(), &ends, options).await.unwrap();
+            let recorded = self.queue.record(&channel(), &ends, options).await.unwrap();
             done += recorded.settled.iter().filter(|settled| matches!(settled, Settled::Recorded(_))).count();
             let back: Vec<_> = back.iter().map(|lease| (lease.delivery.id, lease.token)).collect();
             self.queue.give_back(&channel().name, &back).await.unwrap();
@@ -231,8 +230,9 @@ async fn c37_an_outcome_is_recorded_while_a_host_locks_the_same_rows_in_another_
     let mut host = postgres.database.pool().begin().await.unwrap();
     let lock = "select from postrider.deliveries where id = $1 for update";
     sqlx::query(lock).bind(ids[1].as_uuid()).execute(&mut *host).await.unwrap();
-    let recorded = postgres.queue.record(&channel(), &[lease.ended(Verdict::Succeeded)]).await.unwrap();
-    assert_eq!(recorded, Recorded { settled: vec![Settled::Recorded(Status::Succeeded)], released: 0 });
+    let recorded =
+        postgres.queue.record(&channel(), &[lease.ended(Verdict::Succeeded)], RecordOptions::default()).await.unwrap();
+    assert_eq!((recorded.settled, recorded.released), (vec![Settled::Recorded(Status::Succeeded)], 0));
     sqlx::query(lock).bind(ids[0].as_uuid()).execute(&mut *host).await.unwrap();
     host.rollback().await.unwrap();
     assert_eq!(postgres.claim("laws").await[0].delivery.id, ids[1]);
@@ -300,7 +300,8 @@ async fn c37_a_victim_is_made_again_a_bounded_number_of_times_and_charged_nothin
     refuse(&postgres, "40001", 2).await;
     let lease = claim().await.unwrap().remove(0);
     refuse(&postgres, "40001", 2).await;
-    let recorded = queue.record(&channel(), &[lease.ended(Verdict::Succeeded)]).await.unwrap();
+    let recorded =
+        queue.record(&channel(), &[lease.ended(Verdict::Succeeded)], RecordOptions::default()).await.unwrap();
     assert_eq!(recorded.settled, [Settled::Recorded(Status::Succeeded)]);
     assert_eq!(attempts().await, 1);
     refuse(&postgres, "40001", 2).await;

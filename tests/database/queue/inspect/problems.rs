@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
-use postrider::identity::{NewClient, name_receivers, register_client};
+use postrider::identity::{NewClient, register_client};
+use postrider::internal::diagnosis::read_status;
+use postrider::internal::name_receivers;
 use postrider::keys::signing::SigningAlgorithm;
 use postrider::outbound::AddressPolicy;
 use postrider::queue::{self, Operator, Problem, ProblemState, Waiting};
 use postrider_actors::laws::{Harness, channel, wishes};
-use postrider_actors::{ActorState, ChildId, Outcome, Queue, Reason, ReplyCode, Search, Verdict};
+use postrider_actors::{ActorState, ChildId, Outcome, Queue, Reason, RecordOptions, ReplyCode, Search, Verdict};
 use sqlx::PgConnection;
 
 use crate::queue::by_hand::{LEASE, name};
@@ -25,7 +27,7 @@ async fn record(connection: &mut PgConnection, owner: &str, key: Option<&str>) {
 async fn end_all(postgres: &Postgres, verdict: Verdict) {
     let leases = postgres.queue.claim(&name("laws"), 500.try_into().unwrap(), LEASE, Search::All).await.unwrap();
     let ended: Vec<_> = leases.iter().map(|lease| lease.ended(verdict)).collect();
-    postgres.queue.record(&channel(), &ended).await.unwrap();
+    postgres.queue.record(&channel(), &ended, RecordOptions::default()).await.unwrap();
 }
 
 fn retry(reason: Reason) -> Verdict {
@@ -105,7 +107,7 @@ async fn many_receivers_with_the_same_error_are_one_problem() {
     let told: Vec<_> = found.iter().map(|one| (one.owner.as_deref(), one.deliveries)).collect();
     assert_eq!(told, [(None, 40), (Some("shop"), 1)]);
     for (owner, errors) in [("account 39", &["535"][..]), ("shop", &["tls"]), ("healthy", &[])] {
-        let own = queue::problems_of_owner(&mut connection, "laws", owner).await.unwrap();
+        let own = read_status(&mut connection, Some("laws"), Some(owner)).await.unwrap().problems;
         assert_eq!(own.iter().map(|one| one.error.as_deref().unwrap()).collect::<Vec<_>>(), errors, "{owner}");
         assert!(own.iter().all(|one| one.deliveries == 1), "{own:?}");
     }
@@ -118,8 +120,7 @@ async fn many_receivers_with_the_same_error_are_one_problem() {
     let (by, error) = (Operator::new("kim").unwrap(), "535".parse().ok());
     let sent = queue::make_all_due(&mut connection, &name("laws"), None, Waiting::Retries(error), &by).await.unwrap();
     assert_eq!(sent, 40);
-    let acts = queue::operator_acts(&mut connection, 10).await.unwrap();
-    assert_eq!((acts[0].by(), acts[0].words().as_str()), ("kim", "made 40 deliveries in laws due"));
+    assert_eq!(support::operator_actions(&mut connection).await[0], "kim made 40 deliveries in laws due");
 }
 
 #[tokio::test]

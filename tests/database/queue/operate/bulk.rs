@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use postrider::internal::inspect;
 use postrider::queue::{self, Filter, Selected};
 use postrider_actors::laws::Harness;
 use postrider_actors::{DeliveryId, Reason, Settled, Status, Verdict};
@@ -9,6 +10,7 @@ use serde_json::{Value, json};
 
 use crate::queue::by_hand::{DOWN, LEASE, delivery, name, ordered};
 use crate::queue::harness::{Postgres, operator, postgres};
+use crate::queue::query_plans::{explained, nodes};
 use crate::queue::upkeep::audit::nothing_is_found;
 
 const FINISHED: [Status; 2] = [Status::Failed, Status::Cancelled];
@@ -53,7 +55,7 @@ async fn filters_select_list_and_count_the_same_deliveries() {
         let found = queue::search(&mut connection, &filter, 100).await.unwrap();
         let mut listed: Vec<_> = found.rows.iter().map(|row| DeliveryId::from_uuid(row.id)).collect();
         listed.sort();
-        let count = queue::count(&mut connection, &filter).await.unwrap();
+        let count = inspect::count(&mut connection, &filter).await.unwrap();
         assert_eq!((count.least, count.more), (expected.len() as u64, false), "counted by {filter:?}");
         assert_eq!((listed, found.back_to), (expected, None), "listed by {filter:?}");
     }
@@ -106,6 +108,35 @@ async fn a_bulk_cancel_unblocks_later_deliveries_of_each_key() {
     assert!(postgres.claimed("laws").await.contains(&one[2]));
     assert_eq!(events(&postgres, "deliveries_cancelled").await.len(), 1);
     nothing_is_found(&postgres, "after a cancel of many").await;
+}
+
+/// The planner expects few keys, and so may choose nested loops. The settings make it do so on a small table too.
+#[tokio::test]
+async fn a_bulk_cancel_unblocks_many_keys_without_comparing_each_with_all_others() {
+    const KEYS: usize = 200;
+    let postgres = postgres().await;
+    let one_of_each_key = || (0..KEYS).map(|n| ordered(&format!("key {n}"))).collect();
+    let heads = postgres.ask("laws", one_of_each_key()).await;
+    postgres.ask("laws", one_of_each_key()).await;
+    let at = select(&postgres, &Filter::default(), &UNFINISHED).await.at;
+
+    let explained = explained(postgres);
+    let mut connection = explained.connect().await;
+    let loops_only = "set enable_hashjoin = off; set enable_mergejoin = off; set enable_seqscan = off";
+    sqlx::raw_sql(loops_only).execute(&mut connection).await.unwrap();
+    queue::cancel_all(&mut connection, &heads, at, &operator()).await.unwrap();
+
+    let plans = explained.plans.take();
+    for start in ["with ended as", "with heads as"] {
+        let plan = plans.iter().find(|plan| plan["Query Text"].as_str().unwrap().starts_with(start)).unwrap();
+        let count = |node: &Value, name: &str| node[name].as_f64().unwrap_or_default();
+        let in_vain = |node: &Value| count(node, "Rows Removed by Join Filter") * count(node, "Actual Loops");
+        assert_eq!(nodes(&plan["Plan"]).into_iter().map(in_vain).sum::<f64>(), 0.0, "{plan:#}");
+    }
+    let claimable =
+        sqlx::query_scalar("select count(*) from postrider.deliveries where status = 'pending' and claimable");
+    let claimable: i64 = claimable.fetch_one(&mut connection).await.unwrap();
+    assert_eq!(claimable, KEYS as i64);
 }
 
 /// A bulk retry skips deliveries that changed after they were selected or that another session has locked. It waits for

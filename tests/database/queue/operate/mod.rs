@@ -1,5 +1,8 @@
 //! Tests of `src/queue/operate`.
 
+mod backlogs;
 mod bulk;
+mod expire;
+mod metadata;
 mod redirect;
 mod relocate;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use postrider::queue::{self, OperateError, PgQueue};
 use postrider_actors::laws::{Harness, Wish, channel};
-use postrider_actors::{DeliveryId, Lease, Queue, Reason, Retention, Search, Status, Verdict};
+use postrider_actors::{DeliveryId, Lease, Queue, Reason, RecordOptions, Retention, Search, Status, Verdict};
 use sqlx::postgres::PgConnectOptions;
 use sqlx::{AssertSqlSafe, PgPool};
 use tokio::sync::Barrier;
@@ -48,7 +48,7 @@ async fn claim(queue: &PgQueue) -> Vec<Lease> {
 
 async fn end(queue: &PgQueue, leases: &[Lease], verdict: Verdict) {
     let ended: Vec<_> = leases.iter().map(|lease| lease.ended(verdict)).collect();
-    queue.record(&channel(), &ended).await.unwrap();
+    queue.record(&channel(), &ended, RecordOptions::default()).await.unwrap();
 }
 
 /// Records keys whose first deliveries failed longer ago than the retention.

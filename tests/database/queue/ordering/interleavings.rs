@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use postrider::queue::PgQueue;
 use postrider_actors::laws::{Harness, channel, wishes};
-use postrider_actors::{DeliveryId, Lease, Queue, Reason, Search, Settled, Status, Verdict};
+use postrider_actors::{DeliveryId, Lease, Queue, Reason, RecordOptions, Search, Settled, Status, Verdict};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 use sqlx::{Postgres as Database, Transaction};
@@ -185,14 +185,12 @@ impl OrderingModel {
         let lease = from.swap_remove(nth % from.len());
         let delivery = lease.delivery.id;
         let ended = [lease.ended(verdict)];
-        let (recorded, successors) = match nth % 3 {
-            1 => (postgres.queue.record(&channel(), &ended).await.unwrap(), Vec::new()),
-            _ => postgres.queue.record_with(&channel(), &ended, HANDOVER).await.unwrap(),
-        };
+        let options = if nth % 3 == 1 { RecordOptions::default() } else { HANDOVER };
+        let recorded = postgres.queue.record(&channel(), &ended, options).await.unwrap();
         if recorded.settled[0] == Settled::Recorded(Status::Succeeded) {
             self.ended.insert(delivery);
         }
-        self.hold(successors.into_iter().map(|successor| successor.lease));
+        self.hold(recorded.successors.into_iter().map(|successor| successor.lease));
     }
 
     /// Ends everything that is in the way, and checks that every key is delivered to its end.

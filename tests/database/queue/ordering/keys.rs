@@ -1,39 +1,12 @@
-//! Reading the state of one ordering key, and cancelling its unfinished deliveries.
-
-use std::time::Duration;
+//! The search for a newer delivery of an ordering key.
 
 use postrider::channels::Scim;
-use postrider::queue::{cancel_through, key_state, newer_waits};
-use postrider_actors::laws::{Harness, channel, wishes};
-use postrider_actors::{Delivery, DeliveryId, Queue, Reason, Search};
+use postrider::queue::newer_waits;
+use postrider_actors::{Delivery, DeliveryId};
 
 use crate::queue::harness::postgres;
 use crate::queue::query_plans::{explained, walks_only_what_it_needs};
-use crate::queue::upkeep::audit::nothing_is_found;
 use support::sized;
-
-#[tokio::test]
-async fn a_key_resumes_after_cancel_through_once_the_lease_ends() {
-    let postgres = postgres().await;
-    let recorded = postgres.record(wishes(5, Some("key"))).await;
-    let (name, one) = (channel().name, 1.try_into().unwrap());
-    let claim = async |lease| postgres.queue.claim(&name, one, lease, Search::All).await.unwrap();
-    assert_eq!(claim(Duration::from_secs(600)).await[0].delivery.id, recorded[0]);
-    let mut connection = postgres.database.connect().await;
-    let state = key_state(&mut connection, &name, "key").await.unwrap().unwrap();
-    assert_eq!((state.last_ordinal, state.unfinished, state.head), (5, 5, Some(recorded[0].as_uuid())));
-
-    let done = cancel_through(&mut connection, &name, "key", 3, Reason::Superseded).await.unwrap();
-    assert_eq!(done, 3);
-    assert_eq!(cancel_through(&mut connection, &name, "key", 3, Reason::Superseded).await.unwrap(), 0);
-    let state = key_state(&mut connection, &name, "key").await.unwrap().unwrap();
-    assert_eq!((state.unfinished, state.head), (2, Some(recorded[3].as_uuid())));
-    assert_eq!(claim(Duration::from_secs(60)).await, [], "the first may still be under way");
-    nothing_is_found(&postgres, "after the cancel").await;
-    postgres.let_pass(Duration::from_secs(600)).await;
-    assert_eq!(claim(Duration::from_secs(60)).await[0].delivery.id, recorded[3]);
-    assert_eq!(key_state(&mut connection, &name, "another").await.unwrap(), None);
-}
 
 /// The key of each subject has a hundred deliveries.
 #[tokio::test]

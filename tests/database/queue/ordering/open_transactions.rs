@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use postrider::queue;
 use postrider_actors::laws::{Harness, channel, wishes};
-use postrider_actors::{DeliveryId, Lease, Queue, Search, Settled, Status, Verdict};
+use postrider_actors::{DeliveryId, Lease, Queue, RecordOptions, Search, Settled, Status, Verdict};
 use sqlx::PgConnection;
 
 use crate::queue::harness::{Postgres, Wished, operator, postgres, recorder};
@@ -22,7 +22,7 @@ async fn claim(postgres: &Postgres) -> Vec<Lease> {
 
 async fn succeed(postgres: &Postgres, lease: &Lease) -> Settled {
     let ended = lease.ended(Verdict::Succeeded);
-    postgres.queue.record(&channel(), &[ended]).await.unwrap().settled[0]
+    postgres.queue.record(&channel(), &[ended], RecordOptions::default()).await.unwrap().settled[0]
 }
 
 async fn begin(postgres: &Postgres) -> sqlx::Transaction<'static, sqlx::Postgres> {
@@ -160,7 +160,7 @@ async fn a_cleanup_skips_a_key_whose_next_delivery_is_being_inserted() {
     let recorded = postgres.record(wishes(2, Some("key"))).await;
     let head = claim(&postgres).await.remove(0);
     let verdict = Verdict::Failed { reason: postrider_actors::Reason::Connection };
-    postgres.queue.record(&channel(), &[head.ended(verdict)]).await.unwrap();
+    postgres.queue.record(&channel(), &[head.ended(verdict)], RecordOptions::default()).await.unwrap();
     postgres.let_pass(Duration::from_secs(31 * 86_400)).await;
 
     let mut host = begin(&postgres).await;

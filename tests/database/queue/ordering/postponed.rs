@@ -15,6 +15,8 @@ use crate::queue::upkeep::audit::nothing_is_found;
 use support::sql::scalar;
 use support::{eventually, sized};
 
+const UNFINISHED: &str = "select count(*) from postrider.deliveries where status in ('pending', 'failed')";
+
 /// An open transaction that has recorded to the key.
 async fn host(postgres: &Postgres) -> (Transaction<'static, sqlx::Postgres>, DeliveryId) {
     let mut host = postgres.database.pool().begin().await.unwrap();
@@ -36,7 +38,7 @@ async fn a_key_advances_although_one_host_after_the_other_has_locked_it() {
         nothing_is_found(&postgres, "while the key is locked").await;
     }
     let connection = &mut postgres.connect().await;
-    assert_eq!(queue::key_state(connection, &channel().name, "key").await.unwrap().unwrap().unfinished, 0);
+    assert_eq!(scalar::<i64>(connection, UNFINISHED).await, 0);
     let cleanup = eventually(Duration::from_secs(30), "cleanup has counted the ends", async || {
         postgres.queue.clean_up(&Retention::default()).await.unwrap();
         scalar::<i64>(connection, "select count(*) from postrider.delivery_releases").await == 0
@@ -132,8 +134,7 @@ async fn many_calls_in_one_transaction_keep_their_order_beside_cancels_and_savep
         let mut host = postgres.database.pool().begin().await.unwrap();
         sqlx::raw_sql(setting).execute(&mut *host).await.unwrap();
         let mut ids = many_calls(&mut host).await;
-        let key = queue::key_state(&mut host, &channel().name, "key").await.unwrap().unwrap();
-        assert_eq!((key.last_ordinal, key.unfinished), (60, 60), "{setting}");
+        assert_eq!(scalar::<i64>(&mut host, UNFINISHED).await, 60, "{setting}");
         queue::cancel(&mut host, ids.pop().unwrap(), &operator()).await.unwrap();
         for _ in 0..2 {
             let mut undone = host.begin().await.unwrap();
@@ -142,8 +143,7 @@ async fn many_calls_in_one_transaction_keep_their_order_beside_cancels_and_savep
             ids.extend(many_calls(&mut host).await);
         }
         host.commit().await.unwrap();
-        let key = queue::key_state(&mut postgres.connect().await, &channel().name, "key").await.unwrap().unwrap();
-        assert_eq!(key.unfinished, 179, "{setting}");
+        assert_eq!(scalar::<i64>(&mut postgres.connect().await, UNFINISHED).await, 179, "{setting}");
         ids.extend(postgres.ask("laws", vec![ordered("key")]).await);
         nothing_is_found(&postgres, setting).await;
         let stored =

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use postrider::queue::{self, PgQueue};
 use postrider_actors::laws::{Harness, channel, wishes};
-use postrider_actors::{DeliveryId, Lease, Queue, Reason, Search, Settled, Status, Verdict};
+use postrider_actors::{DeliveryId, Lease, Queue, Reason, RecordOptions, Search, Settled, Status, Verdict};
 
 use crate::queue::harness::{Postgres, let_pass, operator, postgres};
 use support::{eventually, sized};
@@ -25,7 +25,7 @@ async fn claim(queue: &PgQueue) -> Vec<Lease> {
 }
 
 async fn record(queue: &PgQueue, lease: &Lease, verdict: Verdict) -> Settled {
-    queue.record(&channel(), &[lease.ended(verdict)]).await.unwrap().settled[0]
+    queue.record(&channel(), &[lease.ended(verdict)], RecordOptions::default()).await.unwrap().settled[0]
 }
 
 /// The head of a key fails, and an operator retries or cancels it after a day.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use postrider::queue::Effect;
 use postrider_actors::laws::{Harness, channel, wishes};
-use postrider_actors::{Ended, Queue, Search, Settled, Status, Verdict};
+use postrider_actors::{Ended, Queue, RecordOptions, Search, Settled, Status, Verdict};
 
 use crate::queue::harness::{Postgres, postgres};
 use support::program::run;
@@ -27,7 +27,7 @@ async fn record_around(postgres: &Postgres, effect: Effect) -> Vec<Settled> {
     let mut ended: Vec<Ended<Effect>> = leases.iter().map(|lease| lease.ended(Verdict::Succeeded)).collect();
     ended[1].effect = Some(effect);
     let channel = channel();
-    let recording = postgres.queue.record(&channel, &ended);
+    let recording = postgres.queue.record(&channel, &ended, RecordOptions::default());
     let recorded =
         tokio::time::timeout(Duration::from_secs(sized(50, 4)), recording).await.expect("is recorded in time");
     recorded.unwrap().settled
@@ -108,7 +108,7 @@ async fn an_effect_that_loses_its_connection_fails_the_call_only_if_nothing_was_
     let leases = postgres.queue.claim(&channel().name, slots, Duration::from_secs(60), Search::All).await.unwrap();
     let mut ended = leases[0].ended(Verdict::Succeeded);
     ended.effect = Some(effect);
-    assert!(postgres.queue.record(&channel(), &[ended]).await.is_err());
+    assert!(postgres.queue.record(&channel(), &[ended], RecordOptions::default()).await.is_err());
 }
 
 #[tokio::test]

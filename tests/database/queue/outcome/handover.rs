@@ -18,8 +18,8 @@ use support::eventually;
 /// Records a success and returns the successor.
 pub async fn hand_over(queue: &PgQueue, lease: &Lease) -> Option<Lease> {
     let ended = [lease.ended(Verdict::Succeeded)];
-    let (_, mut successors) = queue.record_with(&channel(), &ended, HANDOVER).await.unwrap();
-    successors.pop().map(|successor| successor.lease)
+    let mut recorded = queue.record(&channel(), &ended, HANDOVER).await.unwrap();
+    recorded.successors.pop().map(|successor| successor.lease)
 }
 
 /// A key with `count` deliveries, and the lease of the first.
@@ -182,7 +182,7 @@ async fn nothing_is_handed_over_beside_an_answer_that_pauses_its_owner() {
     postgres.ask("laws", vec![ordered("other")]).await;
     let pause = Verdict::Retry { reason: Reason::Connection, wait: LEASE, owner_waits: Some(LEASE) };
     let ended = [first.ended(Verdict::Succeeded), postgres.claim("laws").await[0].ended(pause)];
-    assert_eq!(postgres.queue.record_with(&channel(), &ended, HANDOVER).await.unwrap().1, []);
+    assert_eq!(postgres.queue.record(&channel(), &ended, HANDOVER).await.unwrap().successors, []);
     assert_eq!(postgres.claimed("laws").await, []);
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use chrono::TimeDelta;
 use postrider::queue::{self, Attempt, AttemptOutcome, Why};
 use postrider_actors::laws::Harness;
-use postrider_actors::{DeliveryId, Queue, Reason, Search, Settled, Verdict};
+use postrider_actors::{DeliveryId, Queue, Reason, RecordOptions, Search, Settled, Verdict};
 
 use crate::queue::by_hand::{DOWN, LEASE, delivery, name};
 use crate::queue::harness::{Postgres, operator, postgres};
@@ -28,7 +28,8 @@ async fn attempt(postgres: &Postgres, verdict: Verdict) {
     let leases = postgres.queue.claim(&name("laws"), 1.try_into().unwrap(), LEASE, Search::All).await.unwrap();
     let mut ended = leases[0].ended(verdict);
     ended.timing.sent_in = Some(Duration::from_millis(1500));
-    let recorded = postgres.queue.record(&postrider_actors::laws::channel(), &[ended]).await.unwrap();
+    let recorded =
+        postgres.queue.record(&postrider_actors::laws::channel(), &[ended], RecordOptions::default()).await.unwrap();
     assert!(matches!(recorded.settled[0], Settled::Recorded(_)));
 }
 
@@ -85,7 +86,10 @@ async fn a_delivery_that_was_cancelled_while_it_was_sent_says_whether_it_arrived
         queue::cancel(&mut postgres.connect().await, id, &operator()).await.unwrap();
         assert_eq!(attempts(&postgres, id).await.last().unwrap().outcome, AttemptOutcome::Unrecorded);
         for _ in 0..2 {
-            let recorded = postgres.queue.record(&postrider_actors::laws::channel(), &[leases[0].ended(verdict)]).await;
+            let recorded = postgres
+                .queue
+                .record(&postrider_actors::laws::channel(), &[leases[0].ended(verdict)], RecordOptions::default())
+                .await;
             assert_eq!(recorded.unwrap().settled, [Settled::LeaseLost]);
         }
         let told = attempts(&postgres, id).await;

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use postrider::queue::{self, PgQueue};
 use postrider_actors::laws::{Harness, channel, wishes};
-use postrider_actors::{DeliveryId, Lease, Queue, Retention, Search, Settled, Status, Verdict};
+use postrider_actors::{DeliveryId, Lease, Queue, Reason, RecordOptions, Retention, Search, Settled, Status, Verdict};
 use sqlx::{Postgres as Database, Transaction};
 
 use crate::queue::by_hand::delivery;
@@ -22,7 +22,7 @@ async fn claim(queue: &PgQueue, lease: Duration) -> Vec<Lease> {
 
 async fn succeed(queue: &PgQueue, leases: &[Lease]) -> Vec<Settled> {
     let ended: Vec<_> = leases.iter().map(|lease| lease.ended(Verdict::Succeeded)).collect();
-    queue.record(&channel(), &ended).await.unwrap().settled
+    queue.record(&channel(), &ended, RecordOptions::default()).await.unwrap().settled
 }
 
 /// A host's transaction that has locked the delivery.
@@ -59,6 +59,20 @@ async fn the_outcomes_of_a_batch_are_recorded_while_a_host_has_locked_one_delive
     host.commit().await.unwrap();
     succeeded_at_once(&postgres, ids[2]).await;
     nothing_is_found(&postgres, "afterwards").await;
+}
+
+#[tokio::test]
+async fn a_retry_that_is_written_late_does_not_begin_its_wait_anew() {
+    let postgres = postgres().await;
+    postgres.record(wishes(2, None)).await;
+    let leases = claim(&postgres.queue, LEASE).await;
+
+    // Only the wait that began half a minute ago still ends within the maximum age.
+    let retry = Verdict::Retry { reason: Reason::Connection, wait: channel().max_age, owner_waits: None };
+    let mut ended: Vec<_> = leases.iter().map(|lease| lease.ended(retry)).collect();
+    ended[0].report.ended_at = Some(tokio::time::Instant::now() - Duration::from_secs(30));
+    let settled = postgres.queue.record(&channel(), &ended, RecordOptions::default()).await.unwrap().settled;
+    assert_eq!(settled, [Settled::Recorded(Status::Pending), Settled::Recorded(Status::Failed)]);
 }
 
 #[tokio::test]
@@ -191,7 +205,7 @@ async fn a_cleanup_leaves_out_a_key_of_which_a_host_has_locked_something() {
     let leases = claim(&postgres.queue, LEASE).await;
     let failed = Verdict::Failed { reason: postrider_actors::Reason::Connection };
     let ended: Vec<_> = leases.iter().map(|lease| lease.ended(failed)).collect();
-    postgres.queue.record(&channel(), &ended).await.unwrap();
+    postgres.queue.record(&channel(), &ended, RecordOptions::default()).await.unwrap();
     postgres.let_pass(Duration::from_secs(31 * 86_400)).await;
     let host = locks(&postgres, waiting[0]).await;
     let retention = Retention::default();

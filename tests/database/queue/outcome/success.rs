@@ -1,7 +1,7 @@
 //! `success.sql` stores what `outcome.sql` would, and each batch is one of the two.
 
 use postrider_actors::laws::channel;
-use postrider_actors::{Queue, Search, Settled, Status, Verdict};
+use postrider_actors::{Queue, RecordOptions, Search, Settled, Status, Verdict};
 use serde_json::Value;
 use sqlx::{AssertSqlSafe, PgPool};
 
@@ -72,20 +72,7 @@ async fn both_statements_store_the_same_for_a_success_whatever_came_before_it() 
     let short = ["ids", "tokens", "took", "codes", "relays", "message_ids", "'replica'"];
     let (names, waits) = ("array_fill('succeeded'::text, '{256}')", "array_fill(interval '0', '{256}')");
     let (errors, least_waits) = ("array[]::text[]", "array[]::interval[]");
-    let full = [
-        "ids",
-        "tokens",
-        names,
-        waits,
-        errors,
-        "took",
-        "codes",
-        least_waits,
-        "relays",
-        "message_ids",
-        "'replica'",
-        "interval '1 day'",
-    ];
+    let full = [&short[..], &[names, waits, errors, least_waits, "interval '1 day'"]].concat();
     let (written, rows) = stored_by(pool, &SUCCESS_SQL.replace("{for_mail}", "true"), &short).await;
     let (expected_written, expected_rows) = stored_by(pool, OUTCOME_SQL, &full).await;
 
@@ -97,25 +84,27 @@ async fn both_statements_store_the_same_for_a_success_whatever_came_before_it() 
 }
 
 #[tokio::test]
-async fn a_batch_is_one_statement_and_the_short_one_if_it_has_only_successes_without_a_key() {
+async fn a_batch_is_one_statement_and_the_short_one_if_it_has_only_successes() {
     let explained = explained(postgres().await);
     let plain = || delivery("owner", "subject");
     for (second, verdict, status, is_short) in [
         (plain(), Verdict::Succeeded, Status::Succeeded, true),
         (plain(), DOWN, Status::Failed, false),
-        (ordered("key"), Verdict::Succeeded, Status::Succeeded, false),
+        (ordered("key"), Verdict::Succeeded, Status::Succeeded, true),
+        (ordered("other key"), DOWN, Status::Failed, false),
     ] {
         explained.postgres.ask("laws", vec![plain(), second]).await;
         let leases = explained.queue.claim(&channel().name, 2.try_into().unwrap(), LEASE, Search::All).await.unwrap();
         explained.plans.take();
 
         let ended = [leases[0].ended(Verdict::Succeeded), leases[1].ended(verdict)];
-        let recorded = explained.queue.record(&channel(), &ended).await.unwrap();
+        let recorded = explained.queue.record(&channel(), &ended, RecordOptions::default()).await.unwrap();
         assert_eq!(recorded.settled, [Status::Succeeded, status].map(Settled::Recorded));
 
         let plans = explained.plans.take();
+        let short = SUCCESS_SQL.replace("{for_mail}", "false");
         let are_short: Vec<_> =
-            plans.iter().map(|plan| plan["Query Text"] == SUCCESS_SQL.replace("{for_mail}", "false")).collect();
+            plans.iter().map(|plan| plan["Query Text"].as_str().unwrap().contains(&short)).collect();
         assert_eq!(are_short, [is_short], "{verdict:?}");
     }
 }

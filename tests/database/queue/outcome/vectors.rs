@@ -6,10 +6,12 @@
 
 use std::time::{Duration, Instant};
 
-use postrider::channels::mail::smtp::{Stage, judge};
 use postrider::outbound::{classify, retry_after};
+use postrider_actors::internal::WaitLimits;
 use postrider_actors::laws::{Harness, wishes};
-use postrider_actors::{Backoff, ChannelPolicy, Jitter, Outcome, Queue, Reason, ReplyCode, Search, Status};
+use postrider_actors::{
+    Backoff, ChannelPolicy, Jitter, Outcome, Queue, Reason, RecordOptions, ReplyCode, Search, Status,
+};
 
 use crate::queue::harness::{Postgres, postgres};
 use support::outbound::vectors::{self, Row};
@@ -97,8 +99,7 @@ async fn measure(postgres: &Postgres, ended: &Attempt, jitter: f64) -> Option<(S
         .execute(postgres.database.pool())
         .await
         .unwrap();
-    let channel =
-        ChannelPolicy { max_age: Duration::from_secs_f64(ended.max_age), ..postrider_actors::laws::channel() };
+    let channel = ChannelPolicy::new(postrider_actors::laws::channel().name, Duration::from_secs_f64(ended.max_age));
     // The queue counts the age when it records the outcome. Subtract the time that the claim and the recording take, so that "exactly
     // at MAX_AGE" is not past it. An age one second past it still is.
     let (age, began) = ((ended.age - PRECISION).max(0.0), Instant::now());
@@ -110,7 +111,11 @@ async fn measure(postgres: &Postgres, ended: &Attempt, jitter: f64) -> Option<(S
         postgres.queue.claim(&channel.name, slots, Duration::from_secs(60), Search::All).await.unwrap().remove(0);
     assert_eq!(lease.attempt_since_retry, attempt);
     let verdict = Backoff::default().verdict(ended.outcome, attempt, &Jitter::from_fn(move || jitter));
-    let _ = postgres.queue.record(&channel, &[lease.ended(verdict)]).await.unwrap();
+    // The vectors give a backoff before it is cut.
+    let has_retry_after = matches!(ended.outcome, Outcome::Retry { not_before: Some(_), .. });
+    let time_left = has_retry_after.then(|| lease.time_left(channel.max_age));
+    let verdict = WaitLimits { time_left, ..WaitLimits::default() }.apply(verdict);
+    let _ = postgres.queue.record(&channel, &[lease.ended(verdict)], RecordOptions::default()).await.unwrap();
     // All deliveries have the same owner, which a Retry-After pauses.
     sqlx::query("delete from postrider.delivery_lanes").execute(postgres.database.pool()).await.unwrap();
     // The wait from now on. It is up to a second shorter than the one that was written.
@@ -160,16 +165,12 @@ async fn every_row_of_http_outcomes_is_settled_as_it_says() {
 /// The outcome for the relay's reply in the row. tests/channels/mail/relays checks the same table against real connections. The
 /// channel's MAX_AGE is 24 h.
 fn relays_outcome(row: &Row) -> Outcome {
-    let stage = match row["stage"].as_str() {
-        "connect" => Stage::Session,
-        "mail" | "rcpt" => Stage::Envelope,
-        "data_end" => Stage::Data,
-        other => panic!("a row at {other}"),
-    };
+    let reason = |code: &str| Reason::Code(ReplyCode::new(code.parse().unwrap()).unwrap());
     match row["reply"].split(' ').next().unwrap() {
-        "{{timeout}}" => judge(stage, Reason::Timeout),
+        "{{timeout}}" => Outcome::retry(Reason::Timeout),
         "250" => Outcome::Succeeded,
-        code => judge(stage, Reason::Code(ReplyCode::new(code.parse().unwrap()).unwrap())),
+        code if code.starts_with('4') || row["stage"] == "connect" => Outcome::retry(reason(code)),
+        code => Outcome::failed(reason(code)),
     }
 }
 

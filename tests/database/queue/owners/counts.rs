@@ -11,9 +11,9 @@ use crate::queue::harness::{Postgres, operator, postgres};
 
 const HOUR: Duration = Duration::from_secs(3600);
 
-#[allow(deprecated)] // hosts of earlier releases call it
 async fn make_due(postgres: &Postgres, owner: Option<&str>) -> u64 {
-    queue::make_due(&mut postgres.connect().await, &name("laws"), owner, &operator()).await.unwrap()
+    let connection = &mut postgres.connect().await;
+    queue::make_all_due(connection, &name("laws"), owner, queue::Waiting::All, &operator()).await.unwrap()
 }
 
 /// The host delays the delivery when it records it, and an operator sees when it becomes due.
@@ -126,14 +126,4 @@ async fn what_succeeded_for_an_owner_is_found_at_any_age() {
     let ann = Filter { owner: Some("ann".into()), ..Filter::default() };
     let found = queue::search(&mut connection, &ann, 10).await.unwrap();
     assert_eq!((found.rows.iter().map(|row| row.id).collect::<Vec<_>>(), found.back_to), (vec![old.as_uuid()], None));
-}
-
-#[tokio::test]
-async fn cancel_waiting_affects_only_the_given_owner() {
-    let postgres = postgres().await;
-    let ids = postgres.ask("laws", vec![delivery("ann", "one"), delivery("bob", "one")]).await;
-    let (connection, channel) = (&mut postgres.connect().await, name("laws"));
-    assert_eq!(queue::fetch::cancel_waiting(connection, &channel, "ann", Reason::Timeout).await.unwrap(), 1);
-    assert_eq!(postgres.row(ids[0]).await.status, "cancelled");
-    assert_eq!(postgres.claimed("laws").await, ids[1..]);
 }

@@ -7,7 +7,7 @@ use postrider::Limits;
 use postrider::channels::{Announcement, Email, owners_meant};
 use postrider::queue::{self, HoldKind, ProblemState, Why};
 use postrider_actors::laws::{Harness, channel};
-use postrider_actors::{Queue, Reason, Retention, Verdict};
+use postrider_actors::{Queue, Reason, RecordOptions, Retention, Verdict};
 
 use crate::queue::by_hand::delivery;
 use crate::queue::harness::{Postgres, operator, postgres};
@@ -89,7 +89,6 @@ async fn each_kind_of_hold_is_told_apart() {
 }
 
 #[tokio::test]
-#[allow(deprecated)]
 async fn held_owners_are_listed_by_channel_up_to_the_limit() {
     let postgres = postgres().await;
     let connection = &mut postgres.connect().await;
@@ -99,9 +98,9 @@ async fn held_owners_are_listed_by_channel_up_to_the_limit() {
     postgres.database.execute(holds).await;
     let laws = channel().name;
     for (only, limit, expected) in [(None, 10, "a b c"), (Some(&laws), 10, "a b"), (None, 1, "a")] {
-        let held = queue::held_owners(connection, only, limit).await.unwrap();
-        assert_eq!(Vec::from_iter(held.iter().map(|one| one.owner.as_str())).join(" "), expected);
-        assert_eq!(held[0].held_by.as_deref(), Some("kim"));
+        let held = queue::holds(connection, only, None, limit).await.unwrap();
+        assert_eq!(Vec::from_iter(held.iter().map(|one| one.held.owner.as_str())).join(" "), expected);
+        assert_eq!(held[0].held.held_by.as_deref(), Some("kim"));
     }
 }
 
@@ -132,7 +131,10 @@ async fn a_pause_and_a_probed_hold_last_until_nothing_of_their_owner_is_unfinish
         let id = postgres.ask("laws", vec![delivery("owner", "subject")]).await[0];
         let wait = channel().max_age / 2;
         let later = Verdict::Retry { reason: Reason::Connection, wait, owner_waits: Some(wait) };
-        queue.record(&channel(), &[postgres.claim("laws").await[0].ended(later)]).await.unwrap();
+        queue
+            .record(&channel(), &[postgres.claim("laws").await[0].ended(later)], RecordOptions::default())
+            .await
+            .unwrap();
         queue.clean_up(&Retention::default()).await.unwrap();
         assert_eq!(queue::holds(connection, None, None, 10).await.unwrap().len(), 1);
         assert!(postgres.cancel(id).await);

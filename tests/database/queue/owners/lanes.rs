@@ -6,12 +6,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use postrider::host::channel::{Channel, Channels};
 use postrider::queue::{self, Effect, PgQueue, Reads};
-use postrider::{Limits, NewDelivery, Occurred, RecordError, Subsystem};
+use postrider::{Channel, ChannelPolicy, Channels, Limits, NewDelivery, Occurred, RecordError, Subsystem};
 use postrider_actors::laws::{Harness, channel};
 use postrider_actors::{
-    ChannelName, DeliveryId, Lease, Outcome, Queue, Reason, Retention, Search, Settled, Status, Transport, Verdict,
+    DeliveryId, Lease, Outcome, Queue, Reason, RecordOptions, Retention, Search, Settled, Status, Transport, Verdict,
 };
 use sqlx::PgConnection;
 use tokio::sync::Semaphore;
@@ -34,16 +33,8 @@ struct OfOwners {
 
 #[async_trait]
 impl Channel for OfOwners {
-    fn name(&self) -> ChannelName {
-        channel().name
-    }
-
-    fn max_age(&self) -> Duration {
-        channel().max_age
-    }
-
-    fn limits(&self) -> Limits {
-        self.limits
+    fn policy(&self) -> ChannelPolicy {
+        ChannelPolicy::new(channel().name).with_max_age(channel().max_age).with_limits(self.limits)
     }
 
     async fn deliveries(&self, _: &mut PgConnection, _: &Occurred<'_>) -> Result<Vec<NewDelivery>, RecordError> {
@@ -87,7 +78,7 @@ fn by_owner(leases: &[Lease]) -> BTreeMap<&str, usize> {
 
 async fn end(queue: &PgQueue, leases: &[Lease], verdict: Verdict) {
     let ended: Vec<_> = leases.iter().map(|lease| lease.ended(verdict)).collect();
-    let recorded = queue.record(&channel(), &ended).await.unwrap();
+    let recorded = queue.record(&channel(), &ended, RecordOptions::default()).await.unwrap();
     assert!(recorded.settled.iter().all(|settled| matches!(settled, Settled::Recorded(_))), "{recorded:?}");
 }
 
@@ -499,18 +490,6 @@ async fn what_waits_for_a_dead_receiver_ends_by_max_age() {
         expired += usize::from((look.status, look.last_error) == (Status::Failed, Some(Reason::Expired)));
     }
     assert!(expired + probes.len() >= 19, "{expired} expired, {} probed", probes.len());
-}
-
-#[tokio::test]
-async fn deliveries_that_an_older_release_parked_are_claimed_after_a_pass_of_cleanup() {
-    let postgres = postgres().await;
-    for owner in ["a", "b", "c"] {
-        record(&postgres, owner, 2).await;
-    }
-    let park = "update postrider.deliveries set parked = true, claimable = false";
-    sqlx::query(park).execute(postgres.database.pool()).await.unwrap();
-    postgres.queue.clean_up(&Retention::default()).await.unwrap();
-    assert_eq!(by_owner(&claim(&postgres.queue, 10).await), [("a", 2), ("b", 2), ("c", 2)].into());
 }
 
 /// With the whole actor tree: a backlog for one owner's slow receiver delays no other owner.

@@ -5,10 +5,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider::host::channel::{Channel, Channels};
 use postrider::queue::{Effect, Reads};
-use postrider::{Event, NewDelivery, Occurred, RecordError};
-use postrider_actors::{Attempted, ChannelName, Lease, Outcome, Transport};
+use postrider::{Channel, ChannelPolicy, Channels, Event, NewDelivery, Occurred, RecordError};
+use postrider_actors::{Attempted, Lease, Outcome, Transport};
 use sqlx::PgConnection;
 
 #[derive(Debug, serde::Serialize)]
@@ -33,12 +32,8 @@ impl Telling {
 
 #[async_trait]
 impl Channel for Telling {
-    fn name(&self) -> ChannelName {
-        "telling".parse().unwrap()
-    }
-
-    fn max_age(&self) -> Duration {
-        Duration::from_secs(3600)
+    fn policy(&self) -> ChannelPolicy {
+        ChannelPolicy::named("telling").with_max_age(Duration::from_secs(3600))
     }
 
     async fn deliveries(&self, _: &mut PgConnection, event: &Occurred<'_>) -> Result<Vec<NewDelivery>, RecordError> {

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use postrider::host::subsystem::BuildError;
 use postrider::queue::pooler::{PoolerError, SessionError, connect_to_session};
-use postrider::{SetupError, Subsystem, SubsystemConfig};
+use postrider::{Postrider, SetupError, Subsystem, SubsystemConfig};
+use postrider_actors::laws::channel;
 use sqlx::Connection;
 use sqlx::postgres::PgConnectOptions;
 
+use crate::queue::harness::Wishing;
 use crate::queue::pooler::channel::Telling;
 use crate::queue::pooler::load::load;
 use support::bouncer::{Bouncer, Mode, Settings};
@@ -96,8 +97,10 @@ async fn the_builder_refuses_a_transaction_pool_before_it_migrates() {
     let database = support::empty_database().await;
     let bouncer = Bouncer::start(&database, &Settings::new(Mode::Transaction, 5)).await;
     let pool = sqlx::PgPool::connect_lazy_with(bouncer.options(&database));
-    let started = Subsystem::builder(&pool).start().await;
-    assert!(matches!(started, Err(BuildError::Setup(SetupError::Pooler(PoolerError::SharedSessions)))), "{started:?}");
+    let (settings, _dns) = crate::service::no_channel().await;
+    let builder = Postrider::builder(settings).database_of(&pool).channel(Wishing(channel().name));
+    let refused = builder.start().await.unwrap_err().to_string();
+    assert!(refused.contains("pooler"), "{refused}");
     let is_empty = sqlx::query_scalar::<_, bool>("select to_regnamespace('postrider') is null");
     assert!(is_empty.fetch_one(database.pool()).await.unwrap());
 }

@@ -5,6 +5,7 @@ use postrider::identity::{
     RevokedBy, Sessions, account_changed, add_address, create_account, create_group, create_session, delete_account,
     issue_code, join_group, redeem_code, revoke_sessions,
 };
+use postrider::send::Outbox;
 use serde_json::json;
 use sqlx::{ConnectOptions, Connection, PgConnection};
 use tokio::task::JoinSet;
@@ -28,7 +29,7 @@ async fn life_of_an_account(connection: &mut PgConnection, recorder: &Recorder, 
     revoke_sessions(connection, recorder, Sessions::One(session), RevokedBy::SignOut).await.unwrap().committed();
     postrider::channels::webhook::send(connection, "acme", "account.deleted", &json!({ "name": name })).await.unwrap();
     let mail = postrider::channels::mail::Mail::new("Goodbye", "Your account is deleted.");
-    mail.to(format!("{name}@rcpt.example")).send(connection).await.unwrap();
+    Outbox::new().send(connection, mail.to(format!("{name}@rcpt.example"))).await.unwrap();
     delete_account(connection, recorder, account).await.unwrap().committed();
 }
 

@@ -4,6 +4,7 @@ use std::slice::from_ref;
 use std::time::Duration;
 
 use chrono::TimeDelta;
+use postrider::internal::inspect;
 use postrider::queue::{self, Filter, Period};
 use postrider_actors::laws::Harness;
 use postrider_actors::{DeliveryId, Queue, Settled, Status, Verdict};
@@ -36,7 +37,7 @@ async fn a_reminder_waits_for_weeks_and_ages_only_once_it_is_due() {
     assert_eq!(postgres.claimed("laws").await, []);
     let counts = postgres.queue.count_pending(&[name("laws")]).await.unwrap();
     assert_eq!((counts[0].pending, counts[0].oldest_age), (1, Duration::ZERO), "no alert sees an old delivery");
-    let overview = queue::overview(&mut postgres.connect().await, &["laws".into()]).await.unwrap();
+    let overview = inspect::overview(&mut postgres.connect().await, &["laws".into()]).await.unwrap();
     assert_eq!(overview[0].oldest_pending, None);
     let row = postgres.row(id).await;
     assert_eq!(row.status_since, row.created_at, "operators are shown no time in the future");

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use postrider::queue::{self, Operator};
 use postrider_actors::laws::Harness;
-use postrider_actors::{DeliveryId, Queue, Reason, Search, Verdict};
+use postrider_actors::{DeliveryId, Queue, Reason, RecordOptions, Search, Verdict};
 use serde_json::{Value, json};
 use sqlx::postgres::PgListener;
 use sqlx::{AssertSqlSafe, Connection, PgConnection, Row};
@@ -33,7 +33,7 @@ async fn claimed(postgres: &Postgres) -> Vec<Uuid> {
         assert_eq!(serde_json::from_str::<Value>(&lease.delivery.payload).unwrap(), json!({ "n": 1 }));
     }
     let ended: Vec<_> = leases.iter().map(|lease| lease.ended(Verdict::Succeeded)).collect();
-    postgres.queue.record(&postrider_actors::laws::channel(), &ended).await.unwrap();
+    postgres.queue.record(&postrider_actors::laws::channel(), &ended, RecordOptions::default()).await.unwrap();
     leases.iter().map(|lease| lease.delivery.id.as_uuid()).collect()
 }
 
@@ -79,7 +79,7 @@ async fn a_delivery_with_a_maximum_age_of_its_own_fails_by_it() {
     // A retry after the end is a failure.
     let verdict = Verdict::Retry { reason: Reason::Timeout, wait: Duration::from_secs(301), owner_waits: None };
     let channel = postrider_actors::laws::channel();
-    postgres.queue.record(&channel, &[lease.ended(verdict)]).await.unwrap();
+    postgres.queue.record(&channel, &[lease.ended(verdict)], RecordOptions::default()).await.unwrap();
     let status =
         async || queue::get(&mut postgres.connect().await, DeliveryId::from_uuid(brief)).await.unwrap().unwrap().status;
     assert_eq!(status().await, "failed");

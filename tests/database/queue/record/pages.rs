@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use postrider::queue::{Effect, Reads};
-use postrider::{Channel, Channels, Event, InvalidDelivery, NewDelivery, Occurred, Page, RecordError, Recorder};
+use postrider::{
+    Channel, ChannelPolicy, Channels, Event, InvalidDelivery, NewDelivery, Occurred, Page, RecordError, Recorder,
+};
+use postrider_actors::Transport;
 use postrider_actors::laws::channel_named;
-use postrider_actors::{ChannelName, Transport};
 use serde::Serialize;
 use sqlx::{Connection, PgConnection};
 use uuid::Uuid;
@@ -43,12 +45,8 @@ struct Telling {
 
 #[async_trait]
 impl Channel for Telling {
-    fn name(&self) -> ChannelName {
-        channel_named("telling").name
-    }
-
-    fn max_age(&self) -> Duration {
-        Duration::from_secs(3600)
+    fn policy(&self) -> ChannelPolicy {
+        ChannelPolicy::named("telling").with_max_age(Duration::from_secs(3600))
     }
 
     async fn deliveries(&self, _: &mut PgConnection, _: &Occurred<'_>) -> Result<Vec<NewDelivery>, RecordError> {
@@ -84,7 +82,7 @@ impl Channel for Telling {
     }
 
     fn transport(&self, reads: &Reads) -> Arc<dyn Transport<Effect>> {
-        Wishing(self.name()).transport(reads)
+        Wishing(self.policy().name().clone()).transport(reads)
     }
 }
 

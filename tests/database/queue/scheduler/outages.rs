@@ -5,14 +5,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider::host::channel::{Channel, Channels};
 use postrider::host::testing::answer;
 use postrider::queue::{Effect, Reads};
-use postrider::{NewDelivery, Occurred, RecordError, Subsystem, SubsystemConfig};
+use postrider::{Channel, ChannelPolicy, Channels, NewDelivery, Occurred, RecordError, Subsystem, SubsystemConfig};
 use postrider_actors::laws::channel;
-use postrider_actors::{
-    Attempted, Backoff, ChannelName, EngineConfig, Jitter, Lease, Outcome, Reason, RunningAttempt, Transport,
-};
+use postrider_actors::{Attempted, Backoff, EngineConfig, Jitter, Lease, Outcome, Reason, Transport};
 use sqlx::PgConnection;
 
 use crate::queue::by_hand::delivery;
@@ -32,6 +29,9 @@ struct Receiver {
 #[async_trait]
 impl Transport<Effect> for Receiver {
     async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
+        if lease.delivery.subject.as_deref() == Some("resting") {
+            lease.running().retry_no_sooner_than(40 * MINUTE);
+        }
         match lease.delivery.subject.as_deref().unwrap() {
             "refused" => answer(500),
             "deferred" => Outcome::Deferred { reason: Reason::Connection, wait: 20 * MINUTE },
@@ -41,23 +41,12 @@ impl Transport<Effect> for Receiver {
         }
         .into()
     }
-
-    async fn attempt_with(&self, lease: &Lease, running: &RunningAttempt) -> Attempted<Effect> {
-        if lease.delivery.subject.as_deref() == Some("resting") {
-            running.retry_no_sooner_than(40 * MINUTE);
-        }
-        self.attempt(lease).await
-    }
 }
 
 #[async_trait]
 impl Channel for Receiver {
-    fn name(&self) -> ChannelName {
-        channel().name
-    }
-
-    fn max_age(&self) -> Duration {
-        60 * MINUTE
+    fn policy(&self) -> ChannelPolicy {
+        ChannelPolicy::new(channel().name).with_max_age(60 * MINUTE)
     }
 
     async fn deliveries(&self, _: &mut PgConnection, _: &Occurred<'_>) -> Result<Vec<NewDelivery>, RecordError> {

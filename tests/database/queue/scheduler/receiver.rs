@@ -6,8 +6,11 @@ use std::time::{Duration, Instant};
 
 use postrider::queue::{self, Waiting, Why};
 use postrider::{Subsystem, SubsystemConfig};
+use postrider_actors::internal::WaitLimits;
 use postrider_actors::laws::{Harness, channel};
-use postrider_actors::{Backoff, DeliveryId, EngineConfig, Outcome, Queue, Reason, Search, Status, Verdict};
+use postrider_actors::{
+    Backoff, DeliveryId, EngineConfig, Outcome, Queue, Reason, RecordOptions, Search, Status, Verdict,
+};
 
 use crate::queue::by_hand::delivery;
 use crate::queue::harness::{Postgres, operator, postgres};
@@ -180,13 +183,10 @@ async fn making_due_ends_the_pause() {
 }
 
 #[tokio::test]
-async fn messages_that_get_502_are_tried_and_retried_even_if_an_earlier_release_has_paused_them() {
+async fn messages_that_get_502_are_tried_and_retried() {
     let site = FailingReceiverFixture::answering(502).await;
     let is_tried = async || site.count("last_error = '502' and claim_token is null").await == BACKLOG;
     eventually(SOON, "each has had its first attempt", is_tried).await;
-    let pause = "insert into postrider.delivery_lanes (channel, owner, next_retry_at, dead_destination)
-                 select channel, owner, now() + '1 day', hashtext(destination) from postrider.deliveries limit 1";
-    sqlx::query(pause).execute(site.postgres.database.pool()).await.unwrap();
     site.postgres.let_pass(Duration::from_secs(600)).await;
     eventually(SOON, "all are retried", async || site.count("attempt > 1").await == BACKLOG).await;
     site.subsystem.shut_down().await;
@@ -218,8 +218,9 @@ async fn a_retry_after_outlasts_neither_its_delivery_nor_another_of_the_owner() 
             postgres.queue.claim(&channel().name, 1.try_into().unwrap(), SOON, Search::All).await.unwrap().remove(0);
         postgres.ask("laws", vec![expiring(other)]).await;
         let wait = Duration::from_secs(2000);
-        let verdict = Verdict::Retry { reason: "503".parse().unwrap(), wait, owner_waits: Some(wait) };
-        let _ = postgres.queue.record(&channel(), &[lease.ended(verdict)]).await.unwrap();
+        let limits = WaitLimits { time_left: Some(lease.time_left(channel().max_age)), ..WaitLimits::default() };
+        let verdict = limits.apply(Verdict::Retry { reason: "503".parse().unwrap(), wait, owner_waits: Some(wait) });
+        let _ = postgres.queue.record(&channel(), &[lease.ended(verdict)], RecordOptions::default()).await.unwrap();
         let waits = "select round(extract(epoch from d.due_at - now()), -2)::int, round(extract(epoch from l.turn_at - now()), -2)::int
                        from postrider.deliveries d, postrider.delivery_lanes l where d.attempt = 1 and d.status = 'pending'";
         let waits: (i32, i32) = sqlx::query_as(waits).fetch_one(postgres.database.pool()).await.unwrap();

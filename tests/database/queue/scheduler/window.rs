@@ -1,7 +1,7 @@
 //! Tests the default limits of the built-in channels with the whole actor tree.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use postrider::{Subsystem, SubsystemConfig};
@@ -123,6 +123,51 @@ async fn a_receiver_whose_latency_stays_flat_gets_more_than_64_attempts_and_lose
     let refused = "select distinct status from postrider.deliveries where history::text like '%403%'";
     let statuses: Vec<String> = sqlx::query_scalar(refused).fetch_all(postgres.database.pool()).await.unwrap();
     assert!(!statuses.is_empty() && !statuses.contains(&"failed".to_owned()), "{statuses:?}");
+}
+
+#[tokio::test]
+async fn refusals_beside_the_load_of_another_replica_are_retried_also_after_a_restart_until_a_message_is_accepted() {
+    let postgres = postgres().await;
+    let pool = postgres.database.pool();
+    let is_banned = Arc::new(AtomicBool::new(true));
+    let ban = Arc::clone(&is_banned);
+    let script = Script::new(move |lease| {
+        let is_refused = lease.delivery.owner != "roomy" || ban.load(Ordering::Relaxed);
+        async move { if is_refused { postrider::host::testing::answer(403) } else { Outcome::Succeeded } }
+    });
+    let start = async || {
+        let channels = channels(&script).with_policies(|policy| policy.with_adaptive_limits(true));
+        let config = SubsystemConfig { engine: patient().engine, ..SubsystemConfig::default() };
+        Subsystem::spawn(postgres.database.options(), channels, config).await.unwrap()
+    };
+    let status_after_an_attempt = async |owner| {
+        let id = postgres.ask("laws", vec![delivery(owner, "subject")]).await[0].as_uuid();
+        let read =
+            "select status from postrider.deliveries where id = $1 and (last_error is not null or status <> 'pending')";
+        let status = async || sqlx::query_scalar::<_, String>(read).bind(id).fetch_optional(pool).await.unwrap();
+        eventually(SOON, "the attempt has ended", async || status().await.is_some()).await;
+        status().await.unwrap()
+    };
+
+    // Another replica has a full window in flight.
+    postgres.ask("laws", vec![delivery("roomy", "subject"); 64]).await;
+    let lease = "update postrider.deliveries set claim_token = gen_random_uuid(), due_at = now() + interval '1 h'";
+    sqlx::query(lease).execute(pool).await.unwrap();
+    let subsystem = start().await;
+    assert_eq!(status_after_an_attempt("roomy").await, "pending");
+    assert_eq!(status_after_an_attempt("another").await, "failed");
+    subsystem.shut_down().await;
+
+    // Only the retried delivery still shows the ban.
+    sqlx::query("delete from postrider.deliveries where attempt = 0").execute(pool).await.unwrap();
+    let subsystem = start().await;
+    assert_eq!(status_after_an_attempt("roomy").await, "pending");
+
+    is_banned.store(false, Ordering::Relaxed);
+    assert_eq!(status_after_an_attempt("roomy").await, "succeeded");
+    is_banned.store(true, Ordering::Relaxed);
+    assert_eq!(status_after_an_attempt("roomy").await, "failed");
+    subsystem.shut_down().await;
 }
 
 #[tokio::test]

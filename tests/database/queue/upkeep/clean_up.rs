@@ -1,6 +1,6 @@
 //! The cost of cleanup follows the rows that it deletes, and no body outlasts its deliveries.
 
-use postrider::queue;
+use postrider::internal::purge_owners;
 use postrider_actors::{Queue, Retention};
 use sqlx::{Connection, PgConnection};
 use support::sql::execute;
@@ -57,7 +57,7 @@ async fn a_purge_deletes_its_bodies_and_cleanup_finds_those_that_were_left_behin
         }
         assert_eq!(bodies(connection).await, left);
     }
-    queue::delete_of_owner(connection, &"laws".parse().unwrap(), "owner").await.unwrap();
+    purge_owners(connection, &"laws".parse().unwrap(), &["owner".to_owned()]).await.unwrap();
     assert_eq!(bodies(connection).await, 0);
 }
 

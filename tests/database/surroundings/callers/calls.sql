@@ -8,7 +8,7 @@ select postrider.sends_current_state('scim'::label), postrider.sends_current_sta
 select postrider.read_traceparent('00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01'::label)
 select postrider.try_call('select to_jsonb($1[1] = $1[2])', array['Ida'::label::text, 'ida'])
 select pg_catalog.cardinality(postrider.with_attempt(null, 1, 5, 'retried'::label, 'ab12cd34', '503', 503::smallint))
-select postrider.new_id(), postrider_identity.uuid_v7()
+select postrider.new_id()
 select postrider.check_mail_headers('{"X-Tenant": "Acme"}') is null
 select postrider.check_mail_offered('ida@ID.example'::label, 'hello'::label, '{"name": "Ida"}') is null
 select postrider.built_in_fields('alert'::label), postrider.built_in_fields('ALERT'::label) as other
@@ -26,6 +26,7 @@ select postrider.enqueue('letters'::label, 'ida', 'home', '1', delay => '200 day
 select postrider.enqueue('letters', 'ida', 'home', '1', dedup_key => 'Once'::label)
 select postrider.enqueue('letters', 'ida', 'home', '1', dedup_key => 'once'::label)
 select postrider.enqueue_replacing('letters'::label, 'ida', 'home', '1', 'Code'::label) from pg_catalog.generate_series(1, 2)
+select postrider.enqueue_replacing_within('letters'::label, 'ida', 'home', '1', 'Code'::label)
 select * from postrider.find_duplicate('letters', 'ONCE'::label)
 select (postrider.checked_delivery('letters'::label, 'ida', 'home', '1')).channel
 select postrider.record_delivery('letters', 'ida', 'home', '1', ordering_key => 'Key'::label)
@@ -75,6 +76,7 @@ select postrider.put_group('Mill'::label, 'Mill'::label), postrider.put_group('m
 select postrider.put_member('Mill'::label, 'Ida'::label)
 select postrider.remove_member('mill'::label, 'Ida'::label), postrider.remove_group('mill'::label)
 select postrider_identity.provision(postrider.account_id('8'), '{}', 'Eight'::label) is null
+select cardinality(postrider_identity.scim_destinations_of(postrider.account_id('8'::label)))
 select postrider_identity.pass_on_address('IDA@rcpt.example'::label) is null
 select postrider.remove_account('ida'::label), postrider_identity.purge_account(postrider.account_id('9'))
 select * from postrider_identity.erase_accounts(null, '10@RCPT.example'::label)
@@ -87,10 +89,6 @@ insert into postrider.events (id, kind, payload, is_act) values ('00000000000000
 select postrider.erase_from_history('{"i+a@rcpt.example": "infinity"}')
 select e.payload from postrider.events e where e.ctid = (select pg_catalog.max(o.ctid) from postrider.events o where o.is_act)
 select postrider.erase_deliveries(array[postrider.enqueue('letters', 'ida', 'home', '1', ordering_key => 'erased')]) is null
-
--- The names that objects of 0.2.0 call.
-select postrider.send_mail_with_17_arguments('{old@rcpt.example}', 'Hello'::label, 'Hello') is null, postrider.new_id_in_plpgsql() is null
-select postrider.send_webhook_with_5_arguments('Acme'::label, 'invoice.paid', '1')
 
 -- Triggers.
 select postrider.enqueue('letters', 'ida', 'home', '1', ordering_key => 'long'::label) from pg_catalog.generate_series(1, 17)

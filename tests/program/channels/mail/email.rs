@@ -55,7 +55,7 @@ async fn credentials(scratch: &TempDir, database: &TestDatabase, mailbox: &Mailb
     let file = |name: &str| folder.join(format!("postrider_{name}")).to_str().unwrap().to_owned();
     run(&["keys", "generate", &file("signing.pem")]).await.ok();
     std::fs::copy(RSA_KEY, file("dkim.pem")).unwrap();
-    run(&["keys", "generate-link-key", &file("link.key")]).await.ok();
+    run(&["keys", "generate-secret", &file("link.key")]).await.ok();
     std::fs::write(file("database-url"), format!("{}\n", database.url())).unwrap();
     std::fs::write(file("smtp-password"), "hunter2\n").unwrap();
     let relay = format!("smtp+plain://idp@{}?password-file={}\n", mailbox.address(), file("smtp-password"));

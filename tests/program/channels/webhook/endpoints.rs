@@ -111,7 +111,7 @@ async fn headers_and_secrets_that_cannot_work_are_refused_without_showing_them_a
         ("--headers-file", "Webhook-Signature: s3cret", "signature"),
         ("--headers-file", "s3cret", "Name: value"),
         ("--headers-file", "my s3cret: a", "needs a name"),
-        ("--headers-file", "A: s3cret\0", "printable ASCII"),
+        ("--headers-file", "A: s3cret\x01", "printable ASCII"),
         ("--headers-file", "A: s3cret\na: 2", "twice"),
         ("--headers-file", many.as_str(), "at most 20"),
         ("--basic-file", "s3cret", "user:password"),
@@ -198,7 +198,7 @@ async fn each_rotated_secret_lasts_its_own_day_and_the_eleventh_rotation_of_a_da
 async fn the_documented_steps_retire_a_webhook_key_and_every_receiver_verifies_at_each_step() {
     let site = WebhookFixture::new(accepted()).await;
     let (old, new) = (site.key.clone(), site.scratch.arg("new.key"));
-    run(&["keys", "generate-link-key", &new]).await.ok();
+    run(&["keys", "generate-secret", &new]).await.ok();
     let (old_first, new_first) = (format!("{old},{new}"), format!("{new},{old}"));
     let serve = async |keys: &str| {
         let usual = ["--database-url", &site.database.url(), "--extra-roots", site.receiving.roots()];

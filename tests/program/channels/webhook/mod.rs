@@ -61,7 +61,7 @@ impl WebhookFixture {
     }
 
     pub async fn add(&self, owner: &str, further: &[&str]) -> String {
-        let add = ["add", "--owner", owner, "--url", &self.receiving.uri()];
+        let add = ["add", "--customer", owner, "--url", &self.receiving.uri()];
         self.webhooks(&[&add[..], &LOOPBACK, further].concat()).await.ok().trim().to_owned()
     }
 
@@ -148,7 +148,7 @@ async fn an_event_reaches_each_endpoint_that_wants_it_and_the_libraries_of_recei
     let third = site.messages().pop().unwrap();
     assert!(verified(&new, &third) && !verified(&secret, &third));
 
-    let listed = site.webhooks(&["list", "--owner", "acme", "--json"]).await.json();
+    let listed = site.webhooks(&["list", "--name", "acme", "--json"]).await.json();
     assert_eq!((listed.as_array().unwrap().len(), &listed[0]["id"]), (2, &json!(paid)));
     site.webhooks(&["remove", &paid]).await.ok();
     assert_eq!(site.send("acme", "invoice.paid", json!({})).await, 0);
@@ -181,7 +181,7 @@ async fn an_endpoint_that_is_being_deployed_is_tried_again_and_one_that_is_gone_
         .map(|(_, body)| serde_json::from_str::<Value>(body).unwrap()["data"]["number"].clone())
         .collect();
     assert_eq!(numbers, [1, 1, 1, 2]);
-    site.webhooks(&["resume", &id]).await.ok();
+    site.webhooks(&["release", &id]).await.ok();
     site.webhooks(&["test", &id])
         .await
         .failed(1, &["did not accept the message: the receiver answered 410", "deliveries show"]);
@@ -201,8 +201,7 @@ async fn an_endpoint_that_fails_for_days_is_held_until_it_is_resumed_and_gets_wh
     let id = site.add("acme", &["--per-second", "50"]).await;
     let serve = site.serve_with("webhook=1h..1h", &[]).await;
     let mut connection = site.database.connect().await;
-    let state =
-        async |field: &str| site.webhooks(&["list", "--owner", "acme", "--json"]).await.json()[0][field].clone();
+    let state = async |field: &str| site.webhooks(&["list", "--name", "acme", "--json"]).await.json()[0][field].clone();
 
     site.send("acme", "invoice.paid", json!({ "number": 1 })).await;
     eventually(TIMEOUT, "the failure is noted", async || state("failing_since").await.is_string()).await;
@@ -228,7 +227,7 @@ async fn an_endpoint_that_fails_for_days_is_held_until_it_is_resumed_and_gets_wh
     is_down.store(false, Ordering::SeqCst);
 
     testing::let_pass(&mut connection, Duration::from_secs(3600)).await.unwrap();
-    site.webhooks(&["resume", &id]).await.ok();
+    site.webhooks(&["release", &id]).await.ok();
     site.webhooks(&["replay", &id, "--since", "10d"]).await.ok();
     let numbers = async || {
         let accepted = "select count(*) from postrider.deliveries where owner = $1 and status = 'succeeded'";
@@ -261,7 +260,7 @@ async fn held_and_reported(status: &str, endpoint: &[&str], serve: &[&str], age:
     let told: Value = serde_json::from_str(&site.messages()[0].1).unwrap();
     assert_eq!([&told["type"], &told["data"]["endpoint"], &told["data"]["url"]], ["endpoint.held", &id, &url]);
     assert!(told["data"]["failing_since"].is_string(), "{told}");
-    assert_eq!(site.webhooks(&["list", "--owner", "acme", "--json"]).await.json()[0]["held_by"], "postrider");
+    assert_eq!(site.webhooks(&["list", "--name", "acme", "--json"]).await.json()[0]["held_by"], "postrider");
 }
 
 #[tokio::test]
@@ -398,7 +397,7 @@ async fn a_trigger_sends_what_a_service_changes() {
 #[tokio::test]
 async fn an_endpoint_that_can_never_be_reached_is_refused() {
     let site = WebhookFixture::new(accepted()).await;
-    let add = |url: &'static str, event: &'static str| ["add", "--owner", "acme", "--url", url, "--event", event];
+    let add = |url: &'static str, event: &'static str| ["add", "--customer", "acme", "--url", url, "--event", event];
     for (words, message) in [
         (add("http://a.example/", "*"), "URL"),
         (add("https://127.0.0.1/", "*"), "URL"),
@@ -408,7 +407,7 @@ async fn an_endpoint_that_can_never_be_reached_is_refused() {
     }
 
     let long_name = "a".repeat(501);
-    let words = ["add", "--owner", &long_name, "--url", "https://a.example/", "--event", "*"];
+    let words = ["add", "--customer", &long_name, "--url", "https://a.example/", "--event", "*"];
     site.webhooks(&words).await.failed(2, &["has 501 bytes"]);
 }
 

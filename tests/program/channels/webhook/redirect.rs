@@ -1,7 +1,7 @@
 //! Messages that a change of their endpoint's URL cannot rewrite follow it at their attempt.
 
-use postrider::channels::old_url_note;
 use postrider::channels::webhook::{EndpointSettings, Endpoints};
+use postrider::internal::old_url_note;
 use postrider::outbound::AddressPolicy;
 use postrider::queue::Operator;
 use postrider::receivers::{self, Change};

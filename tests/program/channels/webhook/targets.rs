@@ -1,4 +1,4 @@
-//! The claim of a lone webhook also reads its endpoint.
+//! Attempts share the reads of their endpoints, and none signs by a state that is older than its message.
 
 use serde_json::json;
 
@@ -6,21 +6,21 @@ use super::{WebhookFixture, accepted};
 use support::eventually;
 use support::program::TIMEOUT;
 
-/// Puts a view in the place of the endpoints, which runs `in_claim` or `elsewhere` for each row that the service reads.
-async fn on_read(site: &WebhookFixture, in_claim: &str, elsewhere: &str) {
+/// Puts a view in the place of the endpoints, which counts the rows that statements read if `is_counted` holds.
+async fn count_reads(site: &WebhookFixture, is_counted: &str) {
     let view = format!(
-        "create sequence public.in_claim;
-         create sequence public.elsewhere;
-         grant usage on sequence public.in_claim, public.elsewhere to public;
+        "create sequence public.reads;
+         grant usage on sequence public.reads to public;
          alter table postrider.webhook_endpoints rename to endpoints;
          create view postrider.webhook_endpoints as
-         select * from postrider.endpoints
-          where case when current_query() like '-- Leases due deliveries%' then {in_claim} > 0
-                     when current_query() like '%as failing_for%' then {elsewhere} > 0
-                     else true end;
+         select * from postrider.endpoints where case when {is_counted} then nextval('public.reads') > 0 else true end;
          grant all on postrider.webhook_endpoints to public"
     );
     site.database.execute(&view).await;
+}
+
+async fn reads(site: &WebhookFixture) -> i64 {
+    site.database.scalar("select last_value - (not is_called)::integer from public.reads").await
 }
 
 async fn deliver_one(site: &WebhookFixture) {
@@ -29,31 +29,19 @@ async fn deliver_one(site: &WebhookFixture) {
     eventually(TIMEOUT, "it arrives", async || site.messages().len() > before).await;
 }
 
-async fn count(site: &WebhookFixture, sequence: &str) -> i64 {
-    site.database.scalar(&format!("select last_value - (not is_called)::integer from public.{sequence}")).await
-}
-
 #[tokio::test]
-async fn a_lone_webhook_needs_no_read_of_its_own_and_sees_the_rotation_before_it() {
+async fn a_webhook_sees_the_rotation_just_before_it() {
     let site = WebhookFixture::new(accepted()).await;
     site.add("acme", &[]).await;
-    on_read(&site, "nextval('public.in_claim')", "nextval('public.elsewhere')").await;
     let _serve = site.serve().await;
 
-    // The search of each second may find a message first, so this takes as many tries as it needs.
-    eventually(TIMEOUT, "one is sent without a further read", async || {
-        site.database.execute("update postrider.endpoints set rotated_at = null").await;
-        deliver_one(&site).await;
-        let reads_before = count(&site, "elsewhere").await;
-        site.database.execute("update postrider.endpoints set generation = generation + 1, rotated_at = now()").await;
-        deliver_one(&site).await;
+    deliver_one(&site).await;
+    let rotate = "update postrider.webhook_endpoints set generation = generation + 1, rotated_at = now()";
+    site.database.execute(rotate).await;
+    deliver_one(&site).await;
 
-        let signatures =
-            site.messages().into_iter().map(|(headers, _)| headers["webhook-signature"].split(' ').count());
-        assert!(Vec::from_iter(signatures).ends_with(&[1, 2]));
-        count(&site, "elsewhere").await == reads_before
-    })
-    .await;
+    let signatures = site.messages().into_iter().map(|(headers, _)| headers["webhook-signature"].split(' ').count());
+    assert_eq!(Vec::from_iter(signatures), [1, 2]);
 }
 
 #[tokio::test]
@@ -66,33 +54,12 @@ async fn a_backlog_with_another_url_than_its_endpoint_needs_no_statement_for_eac
          update postrider.webhook_endpoints set url = url || '/new'"
     );
     site.database.execute(&backlog).await;
-    on_read(&site, "1", "1").await;
-    let count_other_reads = "
-        create or replace view postrider.webhook_endpoints as
-        select * from postrider.endpoints
-         where current_query() like '%as failing_for%' or current_query() not like '%redirected_urls%'
-            or nextval('public.elsewhere') > 0";
-    site.database.execute(count_other_reads).await;
+    count_reads(&site, "current_query() like '%redirected_urls%' and current_query() not like '%as failing_for%'")
+        .await;
 
     let _serve = site.serve().await;
     eventually(TIMEOUT, "all arrive", async || site.messages().len() >= MESSAGES).await;
-    assert_eq!(count(&site, "elsewhere").await, 0, "only the shared read of endpoints asks for their redirects");
-}
-
-#[tokio::test]
-async fn webhooks_are_sent_although_the_claim_cannot_read_their_endpoint() {
-    let site = WebhookFixture::new(accepted()).await;
-    site.add("acme", &[]).await;
-    on_read(&site, "1 / (0 * nextval('public.in_claim'))", "1").await;
-    let _serve = site.serve().await;
-
-    eventually(TIMEOUT, "a claim has failed", async || {
-        deliver_one(&site).await;
-        count(&site, "in_claim").await > 0
-    })
-    .await;
-    deliver_one(&site).await;
-    assert_eq!(count(&site, "in_claim").await, 1);
+    assert_eq!(reads(&site).await, 0, "only the shared read of endpoints asks for their redirects");
 }
 
 #[tokio::test]

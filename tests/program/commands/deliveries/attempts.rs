@@ -1,6 +1,6 @@
 //! The code and the duration of each attempt, and the topic of a delivery.
 
-use postrider::channels::{Withheld, about};
+use postrider::internal::{Withheld, about};
 use postrider::local::mailbox::Mailbox;
 use postrider_actors::DeliveryId;
 use serde_json::{Value, json};
@@ -18,7 +18,7 @@ async fn each_attempt_keeps_its_code_and_duration_and_the_content_of_mail_is_wit
     let receiving = Receiving::scripted(&scratch, ["202 Accepted", "503 Busy", "204 None"].map(answer).into()).await;
     let mailbox = Mailbox::start(None).await.unwrap();
     let (url, relay, link) = (database.url(), format!("smtp+plain://{}", mailbox.address()), scratch.arg("link.key"));
-    run(&["keys", "generate-link-key", &link]).await.ok();
+    run(&["keys", "generate-secret", &link]).await.ok();
     let flags = ["--database-url", &url, "--smtp-url", &relay, "--link-key", &link, "--backoff-first", "100ms"];
     let serve = receiving.serve(&scratch, &flags).await;
     let connection = &mut database.connect().await;

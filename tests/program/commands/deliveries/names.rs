@@ -6,6 +6,7 @@ use tokio::process::Command;
 
 use support::TestDatabase;
 use support::program::{ProgramOutput, run, run_command};
+use support::relay::Relay;
 
 const URL: &str = "https://hooks.acme.example/integrations/postrider/events/incoming/from/production?token=s3cret";
 
@@ -136,4 +137,85 @@ async fn endpoints_with_the_same_name_keep_their_ids_on_a_terminal() {
     desk.piped(&["webhooks", "set", &ids[1], "--description", "shop"]).await.ok();
     let shown = desk.on_a_terminal("deliveries held").await;
     assert!(shown.contains(&ids[0]) && shown.contains("acme (shop)") && !shown.contains(&ids[1]), "{shown}");
+}
+
+/// Adds `count` endpoints with names of their own, of the customer that the SQL `customer` gives for the number `n`.
+/// Each has one waiting webhook.
+async fn add_endpoints(database: &TestDatabase, customer: &str, count: usize) {
+    let add = format!(
+        "insert into postrider.webhook_endpoints (id, owner, description, url, event_types)
+         select gen_random_uuid(), {customer}, 'shop ' || n, '{URL}', '{{*}}' from generate_series(1, {count}) n;
+         select postrider.send_webhook(owner, 'invoice.paid', '{{}}') from postrider.webhook_endpoints group by owner"
+    );
+    database.execute(&add).await;
+}
+
+/// The round trips of a command on a terminal.
+async fn count_exchanges(database: &TestDatabase, line: &str) -> usize {
+    let relay = Relay::start(&database.options()).await;
+    let line = format!("'{}' {line}", env!("CARGO_BIN_EXE_postrider"));
+    let mut terminal = Command::new("script");
+    terminal.args(["--quiet", "--return", "--command", &format!("stty cols 200; {line}"), "/dev/null"]);
+    terminal.stdin(Stdio::null()).env_clear().envs([("PATH", "/usr/bin:/bin"), ("DATABASE_URL", &relay.url())]);
+    run_command(terminal).await.ok();
+    relay.exchanges()
+}
+
+#[tokio::test]
+async fn no_command_asks_for_names_or_holds_endpoint_by_endpoint() {
+    const AUTOMATIC_HOLDS: &str = "insert into postrider.delivery_holds (channel, owner, kind, held_by)
+                                   select 'webhook', id::text, 'automatic', 'postrider' from postrider.webhook_endpoints";
+    const LINES: [&str; 8] = [
+        "summary",
+        "list",
+        "list --channel webhook --owner acme",
+        "held",
+        "owners --channel webhook",
+        "release --channel webhook --owner acme --by ida",
+        "hold --channel webhook --owner acme --by ida",
+        "release --channel webhook --owner acme --by ida",
+    ];
+
+    let mut counts = Vec::new();
+    for endpoints in [2, 30] {
+        let database = support::database().await;
+        add_endpoints(&database, "'acme'", endpoints).await;
+        database.execute(AUTOMATIC_HOLDS).await;
+
+        let mut of_size = Vec::new();
+        for line in LINES {
+            of_size.push((line, count_exchanges(&database, &format!("deliveries {line}")).await));
+        }
+        counts.push(of_size);
+        assert_eq!(database.scalar::<i64>("select count(*) from postrider.delivery_holds").await, 0);
+    }
+    for ((line, few), (_, many)) in counts[0].iter().zip(&counts[1]) {
+        assert!(*many < few + 10, "{line}: {few} and {many} exchanges");
+    }
+}
+
+#[tokio::test]
+async fn the_summary_has_one_block_for_a_held_customer_whose_endpoints_displace_no_other_hold() {
+    let desk = Desk::new().await;
+    add_endpoints(&desk.0, "case when n = 1 then 'bolt' else 'acme' end", 601).await;
+    desk.piped(&["webhooks", "hold", "bolt"]).await.ok();
+    desk.piped(&["deliveries", "hold", "--channel", "webhook", "--owner", "acme"]).await.ok();
+
+    let summary = desk.piped(&["deliveries", "summary"]).await.ok();
+    let blocks = Vec::from_iter(summary.split("\n\n").filter(|block| block.starts_with("webhook: customer ")));
+    let [acme, bolt] = blocks[..] else { panic!("{summary}") };
+    assert!(acme.contains("600 webhooks are waiting") && acme.contains("release --channel webhook --owner acme "));
+    assert!(bolt.contains("--owner 'bolt (shop 1)'"), "{bolt}");
+
+    let last = "insert into postrider.webhook_endpoints (id, owner, url, event_types)
+                select 'ffffffff-ffff-4fff-bfff-ffffffffffff', 'cargo', url, event_types
+                  from postrider.webhook_endpoints limit 1";
+    desk.0.execute(last).await;
+    desk.piped(&["deliveries", "hold", "--channel", "webhook", "--owner", "cargo"]).await.ok();
+    let summary = desk.piped(&["deliveries", "summary"]).await.ok();
+    assert!(summary.contains("release --channel webhook --owner cargo "), "{summary}");
+
+    // Scripts still get the ids of endpoints.
+    let problems = desk.piped(&["deliveries", "summary", "--json"]).await.json();
+    assert!(problems.as_array().unwrap().iter().all(|problem| problem["owner"] != "acme"));
 }

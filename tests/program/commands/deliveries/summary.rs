@@ -40,7 +40,7 @@ async fn the_summary_names_each_fault_with_a_command_that_resolves_it() {
     let stream = healthy.beside(vec![vec![Step::Answer(Arc::new(okta))]]).await;
     let mailbox = Mailbox::start(None).await.unwrap();
     mailbox.require_login("idp", "changed yesterday");
-    run(&["keys", "generate-link-key", &scratch.arg("link.key")]).await.ok();
+    run(&["keys", "generate-secret", &scratch.arg("link.key")]).await.ok();
     std::fs::write(scratch.join("okta"), "Bearer of-okta\n").unwrap();
     let (push, relay) = (
         format!("https://127.0.0.1:{}/events", stream.port()),

@@ -1,4 +1,4 @@
-//! Generated from the manual by scripts/copy-examples.py. Edit the page, and run the script.
+//! Generated from the manual by scripts/manual/copy-examples.py. Edit the page, and run the script.
 
 // docs/existing-provider.md
 pub mod add_client {
@@ -106,6 +106,24 @@ pub async fn announce(post: &Postrider, tx: &mut PgConnection) -> Result<u64, Bo
     let draft = AnnouncementDraft { subject: "News", text: "We have moved.", essential: false, created_by: "shop" };
     let id = draft_announcement(tx, &draft).await?;
     Ok(send_announcement(tx, &post.recorder(), id, &mut |_progress| ()).await?.deliveries())
+}
+}
+
+// docs/off-boarding.md
+pub mod off_board {
+use sqlx::PgConnection;
+
+pub async fn off_board(tx: &mut PgConnection, id: &str, name: &str, address: &str) -> sqlx::Result<()> {
+    let disable = sqlx::query("select postrider.put_account($1, $2, $3, active => false)");
+    disable.bind(id).bind(name).bind(address).execute(&mut *tx).await?;
+    for call in [
+        "select postrider.remove_member('acme', $1)",
+        "select postrider.log_out($1)",
+        "select postrider.tell_streams('account-disabled', $1)",
+    ] {
+        sqlx::query(call).bind(id).execute(&mut *tx).await?;
+    }
+    Ok(())
 }
 }
 

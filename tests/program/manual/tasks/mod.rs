@@ -128,7 +128,7 @@ fn the_examples_are_exactly_those_of_the_manual() {
         let [page, name, code] = Vec::from_iter(module.splitn(3, '\n'))[..] else { panic!("{module}") };
         let text = fs::read_to_string(support::repository("docs").join(page)).unwrap();
         let block = format!("```rust\n{}```", code.strip_suffix("}\n").unwrap());
-        assert!(text.contains(&block), "docs/{page} differs from `{name}`: run scripts/copy-examples.py");
+        assert!(text.contains(&block), "docs/{page} differs from `{name}`: run scripts/manual/copy-examples.py");
     }
 }
 
@@ -397,6 +397,13 @@ async fn a_copied_user_is_provisioned_and_gets_an_announcement() -> Done {
     assert_eq!(blocks::announce::announce(post, &mut transaction).await?, 1);
     transaction.commit().await?;
     assert!(host.mail_to(ADA).await.plain_text().unwrap().contains("We have moved."));
+
+    blocks::off_board::off_board(tx, "42", "ada", ADA).await?;
+    assert_eq!(Expected::in_channel("scim").count(tx).await?, 2);
+    host.database.execute("create table users (id integer, active boolean)").await;
+    for block in include_str!("../../../../docs/off-boarding.md").split("```sql\n").skip(1) {
+        host.database.execute(block.split("```").next().unwrap()).await;
+    }
     Ok(())
 }
 

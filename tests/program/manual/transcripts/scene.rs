@@ -4,6 +4,7 @@ use postrider::local::postgres::{Binaries, Options, PrivatePostgres};
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 use tempfile::TempDir;
 
+use support::releases::{self, LAST};
 use support::{TempDirExt, TestDatabase, temp_dir};
 
 pub struct Scene {
@@ -31,10 +32,10 @@ impl Scene {
         scene
     }
 
-    /// The schema and functions that 0.6.0 left, with one endpoint. A row among the replicas stands for its `serve`.
-    pub async fn of_0_6_0(endpoint: &str) -> Self {
+    /// The schema and functions that the last release left, with one endpoint. A row among the replicas stands for its `serve`.
+    pub async fn of_last_release(endpoint: &str) -> Self {
         let scene = Self::of(support::empty_database().await);
-        scene.sql(&support::releases::dump("0.6.0")).await;
+        scene.sql(&releases::dump(LAST)).await;
         scene
             .sql(&format!(
                 "truncate postrider.deliveries, postrider.delivery_holds, postrider.delivery_lanes,
@@ -44,7 +45,7 @@ impl Scene {
                  insert into postrider.webhook_endpoints (id, owner, url, event_types)
                       values (gen_random_uuid(), 'acme', '{endpoint}', '{{*}}');
                  insert into postrider.replicas (id, release, channels, started_at, seen_at)
-                      values ('fa1b6854', '0.6.0', '{{}}', now() - interval '1 hour', now() + interval '1 hour')"
+                      values ('fa1b6854', '{LAST}', '{{}}', now() - interval '1 hour', now() + interval '1 hour')"
             ))
             .await;
         scene

@@ -14,7 +14,7 @@ use support::program::{TIMEOUT, command};
 use support::{TempDirExt, temp_dir};
 
 /// A URL, and variables behind it. The server listens at `{port}` of 127.0.0.1 and in `{folder}`, but not in `{empty}`.
-const FORMS: [&str; 39] = [
+const FORMS: [&str; 41] = [
     "postgresql://app:rye@127.0.0.1:{port}/idp",
     "postgres://app:rye@/idp?host={folder}&port={port}",
     "postgresql://app:rye@:{port}/idp?host={folder}",
@@ -54,17 +54,19 @@ const FORMS: [&str; 39] = [
     "postgresql://app@/idp?host={folder} PGPASSFILE={passwords} PGPASSWORD=oat",
     "postgresql://app@/idp?host={empty},{folder} HOME={home}",
     "postgresql://app@db.example/idp?hostaddr=127.0.0.1 PGPASSFILE={passwords}",
+    "postgresql://app@db.example/both?hostaddr=127.0.0.1 PGPASSFILE={passwords}",
+    "postgresql://app@/both?host={folder} PGHOST=localhost PGPASSFILE={passwords}",
 ];
 
 const PASSWORD_FILE: &str = "127.0.0.1:{port}:app:app:rye
 {folder}:1:idp:app:of another port
 {folder}:*:idp:other:of another user
 {folder}:*:idp:app:spelt\\:\\\\
-db.example:{port}:*:app:barley\r
+db.example:{port}:idp:app:barley\r
 127.0.0.1:*:both:app:of the address
 db.example:*:both:app:of the name
-127.0.0.1:*:old:old:of the address
-localhost:*:old:old:of localhost
+localhost:*:both:app:of localhost
+{folder}:*:both:app:of the folder
 ";
 
 type Login = BTreeMap<String, String>;
@@ -80,19 +82,6 @@ async fn a_url_leads_to_the_same_login_as_with_psql() {
         let form_for_psql = form.replace("HOME={home}", "PGPASSFILE={passwords}");
         let (expected, found) = tokio::join!(login_of(psql, &form_for_psql), login_of(program, form));
         assert_eq!(found, expected, "{form}");
-    }
-}
-
-#[tokio::test]
-async fn a_line_that_earlier_releases_found_in_the_password_file_still_counts() {
-    for (url, expected) in [
-        ("postgresql://old@db.example/old?hostaddr=127.0.0.1", "of the address\0"),
-        ("postgresql://app@db.example/both?hostaddr=127.0.0.1", "of the address\0"),
-        ("postgresql://old@/old?host={folder} PGHOST=localhost", "of localhost\0"),
-    ] {
-        let program = command(&["deliveries", "list", "--database-timeout", "50s", "--database-url"]);
-        let login = login_of(program, &format!("{url} PGPASSFILE={{passwords}}")).await;
-        assert_eq!(login["password"], expected, "{url}");
     }
 }
 
@@ -118,14 +107,14 @@ async fn a_url_without_a_host_finds_the_socket_of_its_port_and_the_password_for_
     std::fs::write(&passwords, format!("localhost:{port}:idp:*:rye\n")).unwrap();
     std::fs::set_permissions(&passwords, Permissions::from_mode(0o600)).unwrap();
     let mut program =
-        command(&["deliveries", "list", "--database-url", &format!("postgresql://:{port}/idp?sslmode=require")]);
+        command(&["deliveries", "list", "--database-url", &format!("postgresql://app@:{port}/idp?sslmode=require")]);
     program.env_remove("PGHOST").env_remove("PGUSER").env("PGPASSFILE", &passwords).kill_on_drop(true);
     let login = tokio::select! {
         login = async { read_login(unix.accept().await.unwrap().0, "socket").await } => login.unwrap(),
         _ = tcp.accept() => panic!("the program used TCP"),
         ended = program.output() => panic!("{ended:?}"),
     };
-    assert_eq!((&login["user"], login["password"].as_str()), (&whoami::username().unwrap(), "rye\0"));
+    assert_eq!((login["user"].as_str(), login["password"].as_str()), ("app", "rye\0"));
 }
 
 /// Runs `client` with the URL as its last argument, until it has sent a password.

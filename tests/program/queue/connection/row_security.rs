@@ -6,6 +6,7 @@ use hickory_resolver::proto::op::ResponseCode;
 use postrider::channels::mail::Mail;
 use postrider::local::mailbox::Mailbox;
 use postrider::queue::PgQueue;
+use postrider::send::Outbox;
 use postrider_actors::{Queue, Retention};
 use sqlx::{AssertSqlSafe, PgPool};
 
@@ -26,11 +27,11 @@ async fn no_delivery_ends_and_no_body_is_deleted_because_a_row_is_hidden() {
     let (receiving, mailbox) = (Receiving::content(&scratch).await, Mailbox::start(None).await.unwrap());
     let (url, relay, link_key) =
         (database.url(), format!("smtp+plain://{}", mailbox.address()), scratch.arg("link.key"));
-    run(&["keys", "generate-link-key", &link_key]).await.ok();
+    run(&["keys", "generate-secret", &link_key]).await.ok();
     let flags = ["--database-url", &url, "--smtp-url", &relay, "--link-key", &link_key, "--ssf"];
 
     let mail = Mail::mime(format!("Subject: s\r\n\r\n{}", "long\r\n".repeat(1000))).to("bob@rcpt.example");
-    mail.send(&mut database.connect().await).await.unwrap();
+    Outbox::new().send(&mut database.connect().await, mail).await.unwrap();
     account_at(&database, "ada@rcpt.example").await;
     announce(&database).await;
     execute(format!(
@@ -64,7 +65,7 @@ async fn no_delivery_ends_and_no_body_is_deleted_because_a_row_is_hidden() {
 #[tokio::test]
 async fn doctor_reports_hidden_rows_only_if_a_policy_hides_one() {
     let database = support::granted_database().await;
-    Mail::new("Hi", "Hello").to("ada@rcpt.example").send(&mut database.connect().await).await.unwrap();
+    Outbox::new().send(&mut database.connect().await, Mail::new("Hi", "Hello").to("ada@rcpt.example")).await.unwrap();
     // A silent name server would make each run wait.
     let dns = Dns::saying(Found::Code(ResponseCode::Refused)).await;
     let names = dns.address().to_string();

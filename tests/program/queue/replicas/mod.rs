@@ -171,7 +171,7 @@ async fn keys_disagree_only_if_two_replicas_have_none_in_common() {
     }
     told.sort();
     assert_eq!(json!(told), json!([["--signing-key", false], ["--webhook-key", true]]));
-    let add = ["webhooks", "add", "--owner", "acme", "--url", "https://acme.example/hooks"];
+    let add = ["webhooks", "add", "--customer", "acme", "--url", "https://acme.example/hooks"];
     let endpoint = site.run(&add).await.ok();
     let secret = async |flags: &[&str]| {
         site.run(&[&["webhooks", "secret", endpoint.trim(), "--webhook-key"], flags].concat()).await
@@ -190,7 +190,7 @@ async fn keys_disagree_only_if_two_replicas_have_none_in_common() {
 async fn webhooks_that_no_replica_sends_are_named_with_the_missing_flag() {
     let site = ReplicasFixture::new().await;
     let local = ["--allow-network-for-tests-and-demos", "127.0.0.0/8"];
-    site.run(&[&["webhooks", "add", "--owner", "acme", "--url", &site.receiving.uri()], &local[..]].concat())
+    site.run(&[&["webhooks", "add", "--customer", "acme", "--url", &site.receiving.uri()], &local[..]].concat())
         .await
         .ok();
     site.database.execute("select postrider.send_webhook('acme', 'invoice.paid', '{}')").await;

@@ -93,7 +93,7 @@ async fn register(site: &ApiServer, name: &str, count: u32, silence: &str, actor
 }
 
 #[tokio::test]
-async fn restarts_and_silence_are_problems_for_ten_minutes_among_replicas_of_any_release_and_number() {
+async fn restarts_and_silence_are_problems_for_ten_minutes_among_replicas_of_any_number() {
     let site = ApiServer::new().await;
     let (token, serve) = (site.token(&["backend"]).await, site.serve_idle(&[]).await);
     let api = Client { serve: &serve, token: &token };
@@ -117,9 +117,8 @@ async fn restarts_and_silence_are_problems_for_ten_minutes_among_replicas_of_any
         }
     }
     register(&site, "forgotten", 1, "25 hours", json!([])).await;
-    site.sql("insert into postrider.replicas values ('old', '0.3.0', '{\"email\": {}}', now(), 'infinity')").await;
     let listed = replicas(api).await;
-    assert_eq!(listed.len(), cases.len() + 2);
+    assert_eq!(listed.len(), cases.len() + 1);
     assert_eq!([&listed[0]["id"], &listed[1]["id"]], ["later1", "frozen1"], "these are worse than restarts");
     for (name, _, _, state, problems) in cases {
         let one = listed.iter().find(|one| one["id"] == format!("{name}1")).unwrap();
@@ -130,15 +129,15 @@ async fn restarts_and_silence_are_problems_for_ten_minutes_among_replicas_of_any
         "and 3 more of its actors",
         "replica frozen1 on <pod> (shop, pid 1):\n  The replica has stopped reporting.\n  silent: its last heartbeat was",
     ];
-    shows(&site.run(&["deliveries", "summary"]).await.ok(), &told, &["healed1", "crashed1", "replica old"]);
+    shows(&site.run(&["deliveries", "summary"]).await.ok(), &told, &["healed1", "crashed1"]);
 
-    register(&site, "well", 42, "-1 hour", json!([{"name": "supervisor"}])).await;
+    register(&site, "well", 43, "-1 hour", json!([{"name": "supervisor"}])).await;
     register(&site, "looping", 100, "1 hour", json!([])).await;
     let tally = "50 running (3 in trouble), 20 or more silent";
     shows(&serve.get("/admin").await.2, &[tally, "and 1 more of the replicas"], &["<pod>"]);
     let page = serve.get("/admin/replicas").await.2;
     let unfolded = ["id=\"replica-frozen1\" open", "id=\"replica-stuck1\" open"];
     shows(&page, &unfolded, &["id=\"replica-well1\" open", "<pod>"]);
-    shows(&page, &[tally, "scout is lost", "This release reports only its channels", "Only the latest 20 silent"], &[]);
+    shows(&page, &[tally, "scout is lost", "Only the latest 20 silent"], &[]);
     serve.terminate().await;
 }

@@ -105,7 +105,7 @@ async fn invalid_mail_settings_are_named_without_the_password() {
     let (scratch, database) = (temp_dir(), support::empty_granted_database().await);
     let key = key(&scratch).await;
     let link = scratch.arg("link.key");
-    run(&["keys", "generate-link-key", &link]).await.ok();
+    run(&["keys", "generate-secret", &link]).await.ok();
     let usual = ["--issuer", "https://id.example", "--signing-key", &key];
     let relay = ["--smtp-url", "smtps://mailer:hunter2@relay.example"];
     let links = ["--link-key", &link];

@@ -3,6 +3,7 @@
 use postrider::channels::mail::Mail;
 use postrider::keys::signing::{SigningAlgorithm, SigningKey};
 use postrider::local::mailbox::Mailbox;
+use postrider::send::Outbox;
 use serde_json::{Value, json};
 
 use crate::channels::mail::custom::secret;
@@ -60,7 +61,7 @@ async fn every_key_can_be_in_a_variable_and_none_is_shown() {
         ("eve@rcpt.example", &of_old, "post@shop.example", "s=shop;"),
     ] {
         let mail = Mail::new("Code", "493817").to(to).with_sender(sender).sealed(key);
-        mail.send(&mut database.connect().await).await.unwrap();
+        Outbox::new().send(&mut database.connect().await, mail).await.unwrap();
         eventually(TIMEOUT, to, async || !mailbox.received_by(to).is_empty()).await;
         assert!(mailbox.received_by(to)[0].field("DKIM-Signature").unwrap().contains(selector), "{to}");
     }

@@ -9,7 +9,7 @@ use std::process::Stdio;
 
 use argon2::Argon2;
 use argon2::password_hash::{PasswordHash, PasswordVerifier};
-use postrider::channels::mail::links::LinkKey;
+use postrider::keys::link_key::LinkKey;
 use postrider::keys::secrets::{LocalSecrets, Secrets};
 use postrider::local::ca::Ca;
 use tempfile::TempDir;
@@ -22,7 +22,7 @@ use support::{TempDirExt, TestDatabase, is_full, temp_dir};
 type Save = fn(&str) -> Vec<u8>;
 
 /// The ways to save a text.
-const FORMS: [(&str, Save); 9] = [
+const FORMS: [(&str, Save); 8] = [
     ("with a byte-order mark", |text| format!("\u{feff}{text}").into_bytes()),
     ("with the line ends of Windows", |text| text.replace('\n', "\r\n").into_bytes()),
     ("with the line ends of an old Mac", |text| text.replace('\n', "\r").into_bytes()),
@@ -31,7 +31,6 @@ const FORMS: [(&str, Save); 9] = [
     ("with spaces at the ends of lines", |text| text.replace('\n', "  \n").into_bytes()),
     ("in UTF-16", |text| utf16(&format!("\u{feff}{text}"), u16::to_le_bytes)),
     ("in UTF-16 of the other byte order", |text| utf16(&format!("\u{feff}{text}"), u16::to_be_bytes)),
-    ("in UTF-16 without a byte-order mark", |text| utf16(text, u16::to_le_bytes)),
 ];
 
 fn utf16(text: &str, unit: fn(u16) -> [u8; 2]) -> Vec<u8> {
@@ -143,7 +142,7 @@ async fn a_file_gives_the_same_result_however_it_was_saved() {
     key(&scratch).await;
     for (nth, (name, clean, of)) in files(&scratch).await.into_iter().enumerate() {
         let expected = result(&of, &scratch, &database, clean.clone().into_bytes()).await;
-        // In the small size, the files that the program reads take turns with the forms. Each gets one in UTF-16.
+        // In the small size, the files that the program reads take turns with the forms.
         let step = if is_full() || matches!(of, Result::Read(_)) { 1 } else { 3 };
         for (form, save) in FORMS.into_iter().skip(nth % step).step_by(step) {
             assert_eq!(result(&of, &scratch, &database, save(&clean)).await, expected, "{name} {form}");
@@ -151,19 +150,37 @@ async fn a_file_gives_the_same_result_however_it_was_saved() {
     }
 }
 
+#[tokio::test]
+async fn a_settings_file_that_cannot_be_decoded_is_refused() {
+    const LINE: &str = "POSTRIDER_LISTEN=127.0.0.1:9\r\n";
+    let scratch = temp_dir();
+    let marked = utf16("\u{feff}# settings\r\n", u16::to_le_bytes);
+    for (saved, message) in [
+        (utf16(LINE, u16::to_le_bytes), "save the file as UTF-8"),
+        (utf16(LINE, u16::to_be_bytes), "save the file as UTF-8"),
+        ([b"# settings\n".to_vec(), utf16(LINE, u16::to_le_bytes)].concat(), "line 2 has the control character"),
+        ([&marked[..], LINE.as_bytes()].concat(), "line 2 is not NAME=value"),
+        ([&marked[..], LINE.trim_end().as_bytes(), b"\n"].concat(), "damaged UTF-16"),
+        (b"# Gr\xfc\xdfe\n".to_vec(), "line 1 is not UTF-8"),
+    ] {
+        std::fs::write(scratch.join("settings"), saved).unwrap();
+        run(&["health", "--settings", &scratch.arg("settings")]).await.failed(2, &[message]);
+    }
+}
+
 /// The flag, its variable, a value as people type it, and a part of the message; an empty one if the value is accepted.
 const VALUES: [(&str, &str, &str, &str); 39] = [
     ("--lease", "POSTRIDER_LEASE", "60 s", ""),
-    ("--lease", "POSTRIDER_LEASE", "1M", ""),
+    ("--lease", "POSTRIDER_LEASE", "1M", "minutes or months"),
     ("--lease", "POSTRIDER_LEASE", "1 minute", ""),
     ("--lease", "POSTRIDER_LEASE", "60", "write 60s"),
-    ("--lease", "POSTRIDER_LEASE", "1.5m", "whole numbers"),
-    ("--lease", "POSTRIDER_LEASE", "1,5m", "whole numbers"),
+    ("--lease", "POSTRIDER_LEASE", "1.5m", ""),
+    ("--lease", "POSTRIDER_LEASE", "1,5m", "numbers with a unit"),
     ("--keep-failed", "POSTRIDER_KEEP_FAILED", "3M", "minutes or months"),
     ("--keep-succeeded", "POSTRIDER_KEEP_SUCCEEDED", "1M", "minutes or months"),
-    ("--keep-events", "POSTRIDER_KEEP_EVENTS", "2 years", "such as 730d"),
-    ("--max-age", "POSTRIDER_MAX_AGE", "email=120M", ""),
-    ("--webhook-hold-after", "POSTRIDER_WEBHOOK_HOLD_AFTER", "30M", ""),
+    ("--keep-events", "POSTRIDER_KEEP_EVENTS", "20 years", "longest duration is 3650d"),
+    ("--max-age", "POSTRIDER_MAX_AGE", "email=120M", "minutes or months"),
+    ("--webhook-hold-after", "POSTRIDER_WEBHOOK_HOLD_AFTER", "30m", ""),
     ("--batch", "POSTRIDER_BATCH", " 200 ", ""),
     ("--batch", "POSTRIDER_BATCH", "1,000", "use a whole number"),
     ("--listen", "POSTRIDER_LISTEN", "localhost:0", ""),
@@ -179,7 +196,7 @@ const VALUES: [(&str, &str, &str, &str); 39] = [
     ("--log", "POSTRIDER_LOG", "warn, postrider=debug", ""),
     ("--log", "POSTRIDER_LOG", "verbose", "use one of off, error, warn"),
     ("--max-age", "POSTRIDER_MAX_AGE", "email=12h, announcement=2d,", ""),
-    ("--max-age", "POSTRIDER_MAX_AGE", "email=12h;announcement=2d", "whole numbers"),
+    ("--max-age", "POSTRIDER_MAX_AGE", "email=12h;announcement=2d", "numbers with a unit"),
     ("--max-age", "POSTRIDER_MAX_AGE", "Email=12h", ""),
     ("--backoff", "POSTRIDER_BACKOFF", "email = 30 s .. 2 h", ""),
     ("--private-network", "POSTRIDER_PRIVATE_NETWORKS", "10.1.0.0/16 , 192.168.7.0/24", ""),
@@ -237,6 +254,9 @@ async fn a_value_is_read_as_people_type_it_from_a_flag_a_variable_and_the_settin
     }
     for together in accepted {
         for source in 0..4 {
+            // A flag's value is taken as the shell passes it.
+            let is_tidy = |typed: &str| typed.split(',').all(|value| !value.is_empty() && value == value.trim());
+            let together = Vec::from_iter(together.iter().copied().filter(|(.., typed)| source > 0 || is_tidy(typed)));
             let done = given(&scratch, &together, source).await;
             assert_eq!(done.code, Some(7), "{together:?} from {source}: {done:?}");
         }

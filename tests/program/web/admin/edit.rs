@@ -275,6 +275,6 @@ async fn an_action_with_the_largest_age_changes_nothing() {
     let page = Page::start().await;
     page.add_endpoint(&[("url", "https://acme.example.com/")]).await;
     page.trouble("acme", 1, "404", Some("2 hours")).await;
-    let asked = page.get(&format!("/confirm?act=cancel-all&age={}", u64::MAX)).await;
+    let asked = page.get("/confirm?act=cancel-all&age=3650d").await;
     shows(&asked, &["Nothing to cancel"], &[]);
 }

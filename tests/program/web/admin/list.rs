@@ -58,7 +58,7 @@ async fn search_accepts_named_filters_and_each_label_removes_one() {
         assert_eq!((labels(&list).as_str(), tabs(&list).as_str()), (its_labels, counts), "{text}");
     }
     assert_eq!(tabs(&page.find("since:3h").await), "10 3 0 7 0");
-    assert_eq!(tabs(&page.get("/deliveries?age=86400&status=pending").await), "4 0 0 4 0", "a released link");
+    assert_eq!(tabs(&page.get("/deliveries?age=1d&status=pending").await), "4 0 0 4 0");
 
     let list = page.find("acme error:503 status:failed").await;
     shows(&list, &["<strong>2</strong> deliveries match."], &[]);
@@ -130,4 +130,25 @@ async fn an_update_has_the_rows_of_the_open_tab_and_names_those_that_no_longer_m
 async fn the_page_of_holds_does_not_promise_that_nothing_expires() {
     let page = Page::start().await;
     shows(&page.get("/holds").await, &["still expires"], &["do not expire", "nothing is lost"]);
+}
+
+#[tokio::test]
+async fn the_first_page_has_the_old_matches_of_a_subject_or_a_key_that_an_index_finds() {
+    let page = Page::start().await;
+    let old = page
+        .sql(
+            "select postrider.enqueue('backchannel_logout', 'shop', 'https://shop.example/', '{}', subject => 'ada',
+                                      ordering_key => 'k1', delay => '10 minutes')",
+        )
+        .await;
+    page.sql(
+        "insert into postrider.deliveries (id, event_id, channel, owner, destination, payload, status)
+         select ('f0' || lpad(to_hex(n), 10, '0') || '70008000000000000000')::uuid, gen_random_uuid(), 'webhook', 'other',
+                'd', '{}', 'succeeded'
+           from generate_series(1, 12000) n",
+    )
+    .await;
+    for filter in ["subject=ada", "key=k1"] {
+        shows(&page.get(&format!("/deliveries?{filter}")).await, &[&old[0], "Search further back"], &[]);
+    }
 }

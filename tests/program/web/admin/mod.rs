@@ -1,5 +1,6 @@
 //! The admin page at the work of support: repairs, the overview, and the four daily jobs in a browser.
 
+mod assignment;
 mod delivery;
 mod edit;
 mod holds_and_announcements;
@@ -9,6 +10,7 @@ mod link;
 mod list;
 mod overview;
 pub mod served;
+mod shared_reports;
 
 use postrider::local::mailbox::Mailbox;
 use sqlx::{AssertSqlSafe, Row};

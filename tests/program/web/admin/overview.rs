@@ -185,3 +185,18 @@ async fn a_replica_that_has_healed_stands_below_the_problems_that_last() {
         assert!(places.is_sorted(), "{text}");
     }
 }
+
+#[tokio::test]
+async fn a_held_customer_has_one_row_for_all_its_endpoints() {
+    let page = with_endpoints(3).await;
+    page.sql("update postrider.webhook_endpoints set owner = 'acme'").await;
+    page.post("/holds", &[("act", "hold"), ("channel", "webhook"), ("owner", "acme")]).await;
+    page.sql("select postrider.send_webhook('acme', 'order.shipped', '1')").await;
+
+    let of_channel = page.get("/channels/webhook").await;
+    assert_eq!(tables(&of_channel), [["acme: 3 waiting"]]);
+    shows(&of_channel, &["customer=acme", "name=\"owner\" value=\"acme\""], &[]);
+
+    page.follow(&page.post("/channels/webhook", &[("act", "release"), ("owner", "acme")]).await).await;
+    assert_eq!(page.sql("select count(*) from postrider.delivery_holds").await, ["0"]);
+}

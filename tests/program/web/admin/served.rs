@@ -124,7 +124,7 @@ async fn all_that_match_are_retried_once_their_exact_number_is_confirmed() {
     let form = format!("token={token}&plan={}", plan_in(&asked.2));
     let mut done = send(&serve, "POST /admin/operations", &cookie, &form).await;
     // An operation that takes over two seconds gets a page of its own.
-    if done.0 == 303 && !support::is_full() {
+    if done.0 == 303 {
         let page = format!("GET {}", header(&done, "location"));
         eventually(TIMEOUT, "the operation ends", async || {
             done = send(&serve, &page, &cookie, "").await;
@@ -208,16 +208,19 @@ async fn strangers_who_guess_names_and_passwords_keep_no_operator_out_even_after
     serve.terminate().await;
 
     let serve = Serve::start(&scratch, &flags).await;
-    // Any one guess can get a place that has just become free, so the answers of all count.
+    // Any one guess can get a place that has just become free, so the guesses go on until one is turned away.
     let mut answers = tokio::task::JoinSet::new();
-    for _ in 0..60 {
-        let mut stream = guess(&serve, "ann").await;
-        answers.spawn(async move {
-            let mut status = [0; "HTTP/1.0 429".len()];
-            stream.read_exact(&mut status).await.is_ok() && status.ends_with(b"429")
-        });
-    }
-    while !timeout(TIMEOUT, answers.join_next()).await.unwrap().expect("the line of the name fills").unwrap() {}
+    eventually(TIMEOUT, "the line of the name fills", async || {
+        for _ in 0..30 {
+            let mut stream = guess(&serve, "ann").await;
+            answers.spawn(async move {
+                let mut status = [0; "HTTP/1.0 429".len()];
+                stream.read_exact(&mut status).await.is_ok() && status.ends_with(b"429")
+            });
+        }
+        std::iter::from_fn(|| answers.try_join_next()).any(Result::unwrap)
+    })
+    .await;
     assert_eq!(send(&serve, login, &[("Cookie", browser)], right).await.0, 303);
     assert_eq!(send(&serve, login, &[("Cookie", browser)], "name=ann&password=wrong").await.0, 403);
     assert_eq!(send(&serve, "GET /admin", &[("Cookie", browser)], "").await.0, 303, "the cookie is no session");
@@ -312,12 +315,12 @@ async fn the_pages_of_a_channel_and_a_receiver_send_test_messages_and_hold() {
     post("backchannel_logout", "act=release").await;
     eventually(TIMEOUT, "it is sent", async || status(&database, waits).await == "succeeded").await;
     // The end of an id is enough.
-    for (field, words) in [("id=abcdef123456", "No deliveries match"), ("to=ann", "No deliveries match")] {
+    for (field, words) in [("q=abcdef123456", "No deliveries match"), ("to=ann", "No deliveries match")] {
         let corrected = send(&serve, &format!("GET /admin/deliveries?{field}"), &cookie, "").await.2;
         let typed = field.split_once('=').unwrap().1;
         assert!(corrected.contains(words) && corrected.contains(&format!("value=\"{typed}\"")), "{corrected}");
     }
-    let ending = format!("GET /admin/deliveries?id={}", &waits.to_string()[24..]);
+    let ending = format!("GET /admin/deliveries?q={}", &waits.to_string()[24..]);
     assert_eq!(header(&send(&serve, &ending, &cookie, "").await, "location"), format!("/admin/deliveries/{waits}"));
     let history = send(&serve, "GET /admin/history", &cookie, "").await.2;
     assert!(history.contains("held the channel backchannel_logout"), "{history}");
@@ -341,8 +344,8 @@ async fn support_finds_a_customer_by_name_reads_what_was_sent_and_sends_it_now_a
     let answer = |status| vec![Step::Send(http(status, &["content-length: 6", "connection: close"], "Sorry!"))];
     let receiving = Receiving::scripted(&scratch, vec![answer("503 Busy"), answer("202 Accepted")]).await;
     let (url, key, pool) = (database.url(), scratch.arg("webhook.key"), database.pool());
-    run(&["keys", "generate-link-key", &key]).await.ok();
-    let add = ["webhooks", "add", "--owner", "acme", "--url", &receiving.uri(), "--database-url", &url];
+    run(&["keys", "generate-secret", &key]).await.ok();
+    let add = ["webhooks", "add", "--customer", "acme", "--url", &receiving.uri(), "--database-url", &url];
     let added = run(&[&add[..], &["--allow-network-for-tests-and-demos", "127.0.0.0/8"]].concat()).await.ok();
     let of_acme = format!("GET /admin/channels/webhook?owner={}", added.trim());
     let others = "insert into postrider.webhook_endpoints (id, owner, url, event_types)

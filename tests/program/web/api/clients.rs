@@ -20,7 +20,7 @@ fn tools() -> PathBuf {
 async fn run(site: &ApiServer, program: impl AsRef<Path>, arguments: &[&str]) {
     let mut command = Command::new(program.as_ref());
     command.args(arguments).current_dir(site.scratch.join(".")).env("no_proxy", "*").kill_on_drop(true);
-    let done = ProgramOutput::of(command.output().await.expect("run scripts/install-test-peers.sh"));
+    let done = ProgramOutput::of(command.output().await.expect("run scripts/install/test-peers.sh"));
     assert_eq!(done.code, Some(0), "{}: {}{}", program.as_ref().display(), done.stdout, done.stderr);
 }
 

@@ -66,7 +66,7 @@ async fn schemathesis_finds_no_server_error_and_no_answer_outside_the_schema() {
         .env("no_proxy", "*")
         .kill_on_drop(true);
     let ProgramOutput { code, stdout, stderr } =
-        ProgramOutput::of(schemathesis.output().await.expect("run scripts/install-test-peers.sh"));
+        ProgramOutput::of(schemathesis.output().await.expect("run scripts/install/test-peers.sh"));
     println!("{stdout}");
     assert_eq!(code, Some(0), "{stderr}\n{}", serve.stderr());
     assert_eq!(site.sql("select count(*) from postrider.deliveries where attempt > 0").await, "1", "nothing was sent");

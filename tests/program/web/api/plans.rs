@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::process::Stdio;
 use std::time::Duration;
 
+use postrider::internal::plans::BulkAction;
 use postrider::internal::search::{Criteria, PlanRequest, RetryRisk};
-use postrider::queue::{self, BulkAction, Filter, Operator};
+use postrider::queue::{self, Filter, Operator};
 use postrider_actors::Status;
 use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, PgConnection};
@@ -685,17 +686,11 @@ async fn cli_api_and_admin_page_refuse_an_overlong_client_id() {
 }
 
 #[tokio::test]
-async fn the_form_of_an_earlier_release_works_unless_more_match_than_it_confirms() {
+async fn a_form_without_a_plan_changes_nothing() {
     let desk = Desk::new().await;
     desk.fail(FAILURES).await;
-    let at = desk.site.sql("select replace(to_json(clock_timestamp()) #>> '{}', '+', '%2B')").await;
-    desk.fail("values ('late', 'timeout', '{}', null, null)").await;
-    let (status, _, page) = desk.post("/operations", &format!("act=retry-all&channel=email&count=1&at={at}")).await;
-    assert!(status == 409 && page.contains("2 deliveries match now, and you confirmed 1"), "{page}");
+    assert_eq!(desk.post("/operations", "act=retry-all&channel=email&count=5").await.0, 400);
     assert_eq!(desk.owners("pending").await, "");
-    desk.post("/operations", &format!("act=retry-all&channel=email&count=5&at={at}")).await;
-    eventually(TIMEOUT, "they are retried", async || desk.owners("failed").await == "bounced erased expired late")
-        .await;
 }
 
 #[tokio::test]

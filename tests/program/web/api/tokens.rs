@@ -35,7 +35,7 @@ async fn a_backend_adds_lists_and_revokes_customers_tokens_and_they_expire_by_th
         .sql("select concat((select jsonb_agg(t) from postrider.api_tokens t), jsonb_agg(e)) from postrider.events e");
     let stored = stored.await;
     assert!(stored.contains("digest") && !support::reveals(&stored, &ada.token[20..]), "{stored}");
-    assert_ne!(ada.token.len(), site.token(&["lasting"]).await.len(), "a replica of 0.2.0 must refuse it");
+    assert_ne!(ada.token.len(), site.token(&["lasting"]).await.len());
 
     api.ask(&format!("DELETE /tokens/{}", ids[1])).await.is(204);
     reader.ask("GET /endpoints").await.refused(401, "revoked");
@@ -94,7 +94,6 @@ async fn a_token_for_mail_only_sends_and_is_refused_at_every_other_route() {
     Client { token: &full, ..api }.ask("GET /endpoints").await.is(200);
     assert!(site.run(&["tokens", "list"]).await.ok().contains("send-only, mail"));
 
-    // A replica of 0.3.0 ignores the limit. It takes a text only if 64 characters follow `postrider_` or `postrider_x_`.
     let expiring = site.token(&["events", "--allow", "events", "--send-only", "--expires-in", "1h"]).await;
     for text in [&token, &expiring] {
         assert_eq!(text.strip_prefix("postrider_s_").map(str::len), Some(64));

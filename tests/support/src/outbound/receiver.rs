@@ -82,6 +82,15 @@ impl Receiver {
 
     /// Answers the first connection with the first script and so on, then repeats the last one.
     pub async fn scripted(identity: Identity, scripts: Vec<Vec<Step>>) -> Self {
+        Self::listen(identity, scripts, usize::MAX).await
+    }
+
+    /// Like [`start`](Self::start), but accepts no connection while another one is open.
+    pub async fn with_one_worker(identity: Identity, steps: Vec<Step>) -> Self {
+        Self::listen(identity, vec![steps], 1).await
+    }
+
+    async fn listen(identity: Identity, scripts: Vec<Vec<Step>>, workers: usize) -> Self {
         let mut config = identity.server_config();
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         let acceptor = TlsAcceptor::from(Arc::new(config));
@@ -103,6 +112,9 @@ impl Receiver {
                 let serve =
                     serve(acceptor.clone(), tcp, steps, Arc::clone(&shared), gone.clone(), Arc::clone(&all_said));
                 serving.spawn(serve);
+                if serving.len() >= workers {
+                    serving.join_next().await;
+                }
             }
         });
         Self { port, log, closed: tokio::sync::Mutex::new(closed), said, task }

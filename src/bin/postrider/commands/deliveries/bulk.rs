@@ -3,12 +3,13 @@
 use std::io::{self, IsTerminal, Write};
 
 use clap::Args;
+use postrider::internal::plans::{BulkAction, Plan, PlanResult};
 use postrider::internal::search::{Criteria, PlanRequest, RetryRisk};
-use postrider::queue::{self, BulkAction, OperateError, Operator, Plan, PlanResult};
+use postrider::queue::{self, OperateError, Operator};
 use postrider_actors::{DeliveryId, Status};
 use sqlx::PgConnection;
 
-use super::filters::{FilterArguments, FilterPurpose};
+use super::filters::FilterArguments;
 use super::{lookup, query_failure, single};
 use crate::arguments::GlobalArguments;
 use crate::connection::{BULK_TIMEOUT, ReconnectingSession, with_locking_session};
@@ -165,7 +166,7 @@ fn capitalize(word: &str) -> String {
 }
 
 async fn resolve_criteria(connection: &mut PgConnection, arguments: &FilterArguments) -> Result<Criteria, Failure> {
-    let mut criteria = arguments.criteria(connection, FilterPurpose::Change).await?;
+    let mut criteria = arguments.criteria(connection).await?;
     super::list::warn_if_search_is_partial(connection, &criteria).await?;
     let filter = &mut criteria.filter;
     lookup::check_filter(connection, filter).await?;
@@ -196,9 +197,14 @@ pub(crate) async fn confirm(question: &str, yes: bool) -> Result<(), Failure> {
     if yes {
         return Ok(());
     }
+    ask(question, "pass --yes to confirm, or --dry-run to only count them").await
+}
+
+/// Fails unless the operator agrees. `advice` is for a caller without a terminal.
+pub(crate) async fn ask(question: &str, advice: &str) -> Result<(), Failure> {
     if !is_terminal() {
         return Err(Failure::new(Exit::Usage, format!("confirmation needed, but this is not a terminal: {question}"))
-            .advise("pass --yes to confirm, or --dry-run to only count them"));
+            .advise(advice));
     }
     let _ = write!(io::stderr(), "{question} [y/N] ");
     let input = tokio::task::spawn_blocking(|| {

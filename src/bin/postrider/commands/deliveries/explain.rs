@@ -2,7 +2,7 @@
 
 use postrider::channels::built_in;
 use postrider::internal::diagnosis::{
-    DeliveryDetails, Diagnosis, Explanation, Remedy, begin_snapshot, diagnose, read_explanation,
+    DeliveryDetails, Diagnosis, Explanation, ExplanationLine, Remedy, begin_snapshot, diagnose, read_explanation,
 };
 use postrider::queue::{self, OperateError};
 use postrider_actors::{ChannelName, DeliveryId};
@@ -45,6 +45,11 @@ async fn read_with_cause(
     let Some(details) = DeliveryDetails::read(&mut snapshot, id).await? else { return Ok(None) };
     let explanation = read_explanation(&mut snapshot, id, &details.receipt, &built_in()).await?;
     let Some(mut explanation) = explanation else { return Ok(None) };
+    if let Some(done) = details.done_in_words() {
+        let line =
+            ExplanationLine { text: format!("It {done} at the destination."), other: None, is_about_other: false };
+        explanation.lines.push(line);
+    }
 
     let cause = explanation.lines.iter().rev().find_map(|line| line.other).unwrap_or(id);
     if cause != id

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use postrider::internal::search::{Criteria, Criterion};
-use postrider::model::time::Moment;
+use postrider::internal::time::Moment;
 use postrider::queue::{Filter, Period};
 use postrider_actors::{ChannelName, Reason, Status};
 use sqlx::PgConnection;
@@ -30,6 +30,9 @@ pub(crate) struct FilterArguments {
     /// Only e-mail to this address, or to the account with this handle or id.
     #[arg(long, value_name = "ADDRESS|HANDLE", conflicts_with = "owner")]
     pub(super) to: Option<String>,
+    /// Only the mail, logouts, security events and SCIM changes of the account with this id.
+    #[arg(long, value_name = "ID")]
+    account: Option<String>,
     /// Only this customer's webhooks.
     #[arg(long, value_name = "NAME")]
     customer: Option<String>,
@@ -61,8 +64,8 @@ pub(crate) struct FilterArguments {
     #[arg(long, value_name = "CAUSES", requires = "error", value_parser = postrider::internal::parse_cause_filter)]
     cause: Option<String>,
     /// Only deliveries that have had their status for longer than this.
-    #[arg(long, value_name = "TIME", value_parser = |text: &str| TimeArgument::parse(text, duration::parse_age))]
-    older_than: Option<TimeArgument<Duration>>,
+    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
+    older_than: Option<Duration>,
     #[command(flatten)]
     period: PeriodArguments,
 }
@@ -71,46 +74,11 @@ pub(crate) struct FilterArguments {
 #[derive(Debug, Clone, Args)]
 pub(crate) struct PeriodArguments {
     /// Only what happened at this time or later: '2026-01-31 09:30' (UTC), or 3h for three hours ago.
-    #[arg(long, value_name = "TIME", value_parser = |text: &str| TimeArgument::parse(text, Moment::from_str))]
-    pub(crate) since: Option<TimeArgument<Moment>>,
+    #[arg(long, value_name = "TIME", value_parser = Moment::from_str)]
+    pub(crate) since: Option<Moment>,
     /// Only what happened before this time. A date stands for the beginning of its day.
-    #[arg(long, value_name = "TIME", value_parser = |text: &str| TimeArgument::parse(text, Moment::from_str))]
-    until: Option<TimeArgument<Moment>>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum FilterPurpose {
-    List,
-    Change,
-}
-
-/// A time as it was typed. A capital M is read as minutes, and `warning` then says that it can mean months.
-#[derive(Debug, Clone)]
-pub(crate) struct TimeArgument<T> {
-    value: T,
-    warning: Option<String>,
-}
-
-impl<T: Copy> TimeArgument<T> {
-    fn parse<E: ToString>(text: &str, parse: fn(&str) -> Result<T, E>) -> Result<Self, E> {
-        parse(text).map(|value| Self { value, warning: None }).or_else(|error| {
-            let warning = Some(error.to_string());
-            parse(&text.replace('M', "m")).map(|value| Self { value, warning }).map_err(|_| error)
-        })
-    }
-
-    fn check_ambiguity(&self, flag: &str, purpose: FilterPurpose) -> Result<T, Failure> {
-        match (&self.warning, purpose) {
-            (Some(warning), FilterPurpose::Change) => {
-                return Err(Failure::new(Exit::Usage, format!("cannot use {flag}: {warning}")));
-            }
-            (Some(warning), FilterPurpose::List) => {
-                print_stderr(format!("warning: {flag} is read as minutes. {warning}"))
-            }
-            (None, _) => {}
-        }
-        Ok(self.value)
-    }
+    #[arg(long, value_name = "TIME", value_parser = Moment::from_str)]
+    until: Option<Moment>,
 }
 
 impl PeriodArguments {
@@ -119,24 +87,17 @@ impl PeriodArguments {
     }
 
     /// The period by the database's clock. Warns if nothing can be in it.
-    pub(crate) async fn resolve(
-        &self,
-        connection: &mut PgConnection,
-        purpose: FilterPurpose,
-    ) -> Result<Period, Failure> {
-        self.resolve_with_age(connection, None, purpose).await
+    pub(crate) async fn resolve(&self, connection: &mut PgConnection) -> Result<Period, Failure> {
+        self.resolve_with_age(connection, None).await
     }
 
     async fn resolve_with_age(
         &self,
         connection: &mut PgConnection,
         older_than: Option<Duration>,
-        purpose: FilterPurpose,
     ) -> Result<Period, Failure> {
-        let since = self.since.as_ref().map(|since| since.check_ambiguity("--since", purpose)).transpose()?;
-        let until = self.until.as_ref().map(|until| until.check_ambiguity("--until", purpose)).transpose()?;
         let now = database_now(connection).await?;
-        let period = Period::between(since, until, now)
+        let period = Period::between(self.since, self.until, now)
             .map_err(|empty| Failure::new(Exit::Usage, "cannot use --since").because(&empty))?;
         if let Some(empty) = period.why_empty(older_than, now) {
             print_stderr(format!("warning: {empty}"));
@@ -150,14 +111,8 @@ impl FilterArguments {
         self.criteria_in_period(Period::default()) != Criteria::default() || self.period.is_given()
     }
 
-    pub(super) async fn criteria(
-        &self,
-        connection: &mut PgConnection,
-        purpose: FilterPurpose,
-    ) -> Result<Criteria, Failure> {
-        let older_than =
-            self.older_than.as_ref().map(|age| age.check_ambiguity("--older-than", purpose)).transpose()?;
-        Ok(self.criteria_in_period(self.period.resolve_with_age(connection, older_than, purpose).await?))
+    pub(super) async fn criteria(&self, connection: &mut PgConnection) -> Result<Criteria, Failure> {
+        Ok(self.criteria_in_period(self.period.resolve_with_age(connection, self.older_than).await?))
     }
 
     fn criteria_in_period(&self, period: Period) -> Criteria {
@@ -165,6 +120,7 @@ impl FilterArguments {
         Criteria::new(self.filter(), period).with([
             (Criterion::Cause, self.cause.as_ref()),
             (Criterion::To, self.to.as_ref()),
+            (Criterion::Account, self.account.as_ref()),
             (Criterion::Customer, self.customer.as_ref()),
             (Criterion::Receiver, self.receiver.as_ref()),
             (Criterion::EventType, self.event_type.as_ref()),
@@ -182,7 +138,7 @@ impl FilterArguments {
             subject: self.subject.clone(),
             ordering_key: self.key.clone(),
             error: self.error,
-            older_than: self.older_than.as_ref().map(|age| age.value),
+            older_than: self.older_than,
         }
     }
 }

@@ -1,17 +1,20 @@
 //! `postrider deliveries hold`, `release` and `held`: stop sending to an owner or in a channel, start again, and list
 //! the held owners.
 
+use std::collections::HashMap;
+
 use clap::Args;
-use postrider::channels::holds::{self, Notice};
-use postrider::channels::{Announcement, Email, Webhook, owners_meant, receivers_named, release_owner};
-use postrider::internal::owners_to_hold;
+use postrider::channels::{Announcement, Email, Webhook, owners_meant};
+use postrider::internal::holds::Notice;
+use postrider::internal::{holds, inspect, messages, receivers_named};
+use postrider::internal::{owners_to_hold, release_owners};
 use postrider::model::delivery::MAX_KEY_BYTES;
-use postrider::queue::{self, HoldKind, Operator, messages};
+use postrider::queue::{self, HoldKind, Operator};
 use postrider_actors::ChannelName;
 use sqlx::PgConnection;
 
 use super::list::database_now;
-use super::names::{OwnerNames, owner_label, render_choices};
+use super::names::{OwnerLabels, OwnerNames, owner_label, render_choices};
 use super::table::{Column, Table};
 use super::{lookup, query_failure};
 use crate::failure::{Exit, Failure};
@@ -49,7 +52,7 @@ pub(crate) struct ReleaseArguments {
     /// Everything that is held because this database was restored from a dump. Pass it after a recovery or a move, and
     /// never on a copy for tests. Other holds stay. It also succeeds if there was no restore.
     #[arg(long, conflicts_with_all = ["channel", "owner", "all", "all_mail"])]
-    restored: bool,
+    pub(super) restored: bool,
 }
 
 fn parse_owner(text: &str) -> Result<String, String> {
@@ -102,8 +105,7 @@ pub(super) async fn hold(
     Ok(String::new())
 }
 
-/// Lists the receivers that share `name`. The action applies to all of them, because scripts of earlier releases rely
-/// on that.
+/// Lists the receivers that share `name`. The action applies to all of them, as docs/cli.md promises.
 async fn warn_if_ambiguous(connection: &mut PgConnection, channel: &ChannelName, name: &str) -> Result<(), Failure> {
     let named =
         receivers_named(connection, Some(channel), name).await.map_err(query_failure("looking for the owner"))?;
@@ -246,7 +248,7 @@ async fn hold_channel(connection: &mut PgConnection, channel: &ChannelName, by: 
         )
         .advise("hold it once a replica has started, or hold each of its owners now"));
     }
-    let held = queue::held_channels(connection).await.map_err(query_failure("listing held channels"))?;
+    let held = inspect::held_channels(connection).await.map_err(query_failure("listing held channels"))?;
     if let Some(other) = holds::other_mail(channel.as_str())
         && holds::notices(&held).iter().all(|notice| notice.channel.is_some())
     {
@@ -319,48 +321,61 @@ async fn release_by_name(
 ) -> Result<bool, sqlx::Error> {
     // The name itself is held if it is a customer's, or if it was held before a receiver had it.
     let meant = owners_meant(connection, channel, name).await?;
-    let mut owners = vec![name];
-    owners.extend(meant.iter().map(String::as_str).filter(|owner| *owner != name));
+    let others: Vec<&str> = meant.iter().map(String::as_str).filter(|owner| *owner != name).collect();
 
     // A customer's pause ends only if there is no operator's hold that the command could mean.
-    let holds = queue::holds(connection, Some(channel), Some(&owners), u32::MAX).await?;
-    let keeps_pauses = holds.iter().any(|hold| hold.hold_kind == Some(HoldKind::Operator));
+    let all_kinds = read_hold_kinds(connection, channel, &[&[name], others.as_slice()].concat()).await?;
+    let keeps_pauses = all_kinds.values().any(|kind| *kind == HoldKind::Operator);
 
+    // The name comes first, because the end of a customer's hold uncovers the pauses of its endpoints.
     let mut is_released = false;
-    for owner in owners {
-        let is_kept = keeps_pauses && read_hold_kind(connection, channel, owner).await? == Some(HoldKind::Customer);
-        if !is_kept && release_owner(connection, channel, owner, by).await? {
-            let label = shell_quote(&owner_label(connection, channel.as_str(), owner).await);
+    for owners in [vec![name], others].into_iter().filter(|owners| !owners.is_empty()) {
+        let kinds = read_hold_kinds(connection, channel, &owners).await?;
+        let is_kept = |owner: &str| keeps_pauses && kinds.get(owner) == Some(&HoldKind::Customer);
+        let to_release: Vec<&str> = owners.iter().copied().filter(|owner| !is_kept(owner)).collect();
+
+        let released = release_owners(connection, channel, &to_release, by).await?;
+        is_released |= !released.is_empty();
+        let released: Vec<&str> = released.iter().map(String::as_str).collect();
+        let labels = OwnerLabels::read(connection, channel.as_str(), &released).await;
+        for owner in released {
+            let label = shell_quote(labels.get(channel.as_str(), owner));
             print_stderr(format!("released {label} in {channel}, by {}", by.name()));
-            is_released = true;
         }
-        report_remaining_hold(connection, channel, owner).await?;
+        report_remaining_holds(connection, channel, &owners).await?;
     }
     Ok(is_released)
 }
 
-async fn read_hold_kind(
+/// The kind of hold of each of `owners` that is held.
+async fn read_hold_kinds(
     connection: &mut PgConnection,
     channel: &ChannelName,
-    owner: &str,
-) -> Result<Option<HoldKind>, sqlx::Error> {
-    Ok(queue::holds(connection, Some(channel), Some(&[owner]), 1).await?.pop().and_then(|hold| hold.hold_kind))
+    owners: &[&str],
+) -> Result<HashMap<String, HoldKind>, sqlx::Error> {
+    let holds = queue::holds(connection, Some(channel), Some(owners), u32::MAX).await?;
+    Ok(holds.into_iter().filter_map(|hold| Some((hold.held.owner, hold.hold_kind?))).collect())
 }
 
-/// Says on stderr why an endpoint still gets nothing after a release, if another hold lay under the one that ended.
-pub(crate) async fn report_remaining_hold(
+/// Says on stderr why endpoints still get nothing after a release, if another hold lay under the one that ended.
+pub(crate) async fn report_remaining_holds(
     connection: &mut PgConnection,
     channel: &ChannelName,
-    owner: &str,
+    owners: &[&str],
 ) -> Result<(), sqlx::Error> {
-    let why = match read_hold_kind(connection, channel, owner).await? {
-        Some(HoldKind::Customer) => "its customer has paused it",
-        Some(HoldKind::Operator) => "an operator holds its customer",
-        _ => return Ok(()),
+    let kinds = read_hold_kinds(connection, channel, owners).await?;
+    let with_reason = |owner: &&str| match kinds.get_key_value(*owner)? {
+        (owner, HoldKind::Customer) => Some((owner.as_str(), "its customer has paused it")),
+        (owner, HoldKind::Operator) => Some((owner.as_str(), "an operator holds its customer")),
+        _ => None,
     };
+    let (held, reasons): (Vec<&str>, Vec<&str>) = owners.iter().filter_map(with_reason).unzip();
 
-    let label = shell_quote(&owner_label(connection, channel.as_str(), owner).await);
-    print_stderr(format!("{label} still gets nothing, because {why}; see `postrider deliveries held`"));
+    let labels = OwnerLabels::read(connection, channel.as_str(), &held).await;
+    for (owner, why) in held.into_iter().zip(reasons) {
+        let label = shell_quote(labels.get(channel.as_str(), owner));
+        print_stderr(format!("{label} still gets nothing, because {why}; see `postrider deliveries held`"));
+    }
     Ok(())
 }
 
@@ -411,7 +426,7 @@ pub(crate) async fn report_held_channels(connection: &mut PgConnection, only: Op
 }
 
 async fn print_restore_notice(connection: &mut PgConnection) -> Result<(), Failure> {
-    let held = queue::held_channels(connection).await.map_err(query_failure("listing held channels"))?;
+    let held = inspect::held_channels(connection).await.map_err(query_failure("listing held channels"))?;
     holds::restore_notice(&held).into_iter().for_each(print_stderr);
     Ok(())
 }
@@ -420,7 +435,7 @@ pub(super) async fn print_hold_notices(
     connection: &mut PgConnection,
     is_wanted: impl Fn(&Notice) -> bool,
 ) -> Result<(), Failure> {
-    let held = queue::held_channels(connection).await.map_err(query_failure("listing held channels"))?;
+    let held = inspect::held_channels(connection).await.map_err(query_failure("listing held channels"))?;
     for Notice { channel, what, details, .. } in holds::notices(&held).into_iter().filter(is_wanted) {
         let release = match channel {
             Some(channel) => format!("`postrider deliveries release --channel {channel} --all`"),

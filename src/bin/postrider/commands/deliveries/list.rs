@@ -1,18 +1,18 @@
 //! `postrider deliveries list`: shows the deliveries that match a filter.
 
-use std::collections::HashMap;
 use std::time::Duration;
 
 use chrono::{DateTime, SecondsFormat, Utc};
-use postrider::channels::receiver_names;
 use postrider::identity::owner_of_mail;
 use postrider::internal::diagnosis::begin_snapshot;
+use postrider::internal::inspect::DeliverySearch;
 use postrider::internal::search::{Criteria, interpret};
-use postrider::queue::{Counted, DeliveryRow, DeliverySearch, messages};
+use postrider::internal::{messages, receiver_names};
+use postrider::queue::DeliveryRow;
 use sqlx::PgConnection;
 
-use super::filters::{FilterArguments, FilterPurpose};
-use super::names::owner_label;
+use super::filters::FilterArguments;
+use super::names::OwnerLabels;
 use super::table::{Column, Table, terminal_width};
 use super::view::DeliveryView;
 use super::{lookup, query_failure};
@@ -49,7 +49,7 @@ pub(super) async fn list(
     limit: u32,
     json: bool,
 ) -> Result<String, Failure> {
-    let mut criteria = arguments.criteria(connection, FilterPurpose::List).await?;
+    let mut criteria = arguments.criteria(connection).await?;
     lookup::check_filter(connection, &criteria.filter).await?;
     if let Some(text) = text {
         criteria = apply_search_text(connection, criteria, text).await.map_err(query_failure("reading the text"))?;
@@ -102,23 +102,28 @@ pub(super) async fn warn_if_search_is_partial(
 }
 
 async fn render_for_terminal(connection: &mut PgConnection, rows: &[DeliveryView], now: DateTime<Utc>) -> String {
+    let named = rows.iter().filter(|listed| listed.receiver.is_some());
+    let owners: Vec<_> = named.map(|listed| (listed.row.channel.as_str(), listed.row.owner.as_str())).collect();
+    // A role that may only use the queue cannot tell which receivers were removed.
+    let registered = receiver_names(connection, &owners).await.ok();
+    let labels = OwnerLabels::from_names(connection, registered.clone().unwrap_or_default()).await;
+
     let mut table = Table::new(TERMINAL_COLUMNS);
-    let mut names = HashMap::new();
     for listed @ DeliveryView { row, reason, .. } in rows {
-        let key = (row.channel.as_str(), row.owner.as_str());
-        if let Some(name) = listed.receiver.as_ref().filter(|_| !names.contains_key(&key)) {
-            let is_removed = receiver_names(connection, &[key]).await.is_ok_and(|known| known.is_empty());
-            let label =
-                if is_removed { format!("{name} (removed)") } else { owner_label(connection, key.0, key.1).await };
-            names.insert(key, label);
-        }
+        let key = (row.channel.clone(), row.owner.clone());
+        let is_removed = registered.as_ref().is_some_and(|registered| !registered.contains_key(&key));
+        let owner = match &listed.receiver {
+            Some(name) if is_removed => format!("{name} (removed)"),
+            Some(_) => labels.get(&row.channel, &row.owner).to_owned(),
+            None => listed.owner().to_owned(),
+        };
         table.push([
             row.id.to_string(),
             reason.label.as_str().to_owned(),
             reason.error.as_ref().or(row.last_error.as_ref()).cloned().unwrap_or_default(),
             listed.format_timing(now),
             row.attempts.to_string(),
-            names.get(&key).map_or(listed.owner(), String::as_str).to_owned(),
+            owner,
             row.channel.clone(),
             listed.message_summary(),
             listed.destination(),
@@ -165,27 +170,22 @@ async fn search(
     criteria: &Criteria,
     limit: u32,
 ) -> Result<Vec<DeliveryView>, sqlx::Error> {
-    let search = criteria.build_search(connection).await?;
+    let mut search = criteria.build_search(connection).await?;
     let mut page = search.clone().for_up_to(SEARCH_TIMEOUT).first(connection, limit).await?;
-    let mut searches = vec![search];
 
     // If `--owner` matches nothing as an id, it may be the name of a receiver or of a mail's recipient.
     if let Some(name) = criteria.filter.owner.as_ref().filter(|_| page.rows.is_empty()) {
-        for owner in lookup::resolve_owner_aliases(connection, criteria.filter.channel.as_ref(), name).await? {
-            let mut alias_criteria = criteria.clone();
-            alias_criteria.filter.owner = Some(owner);
-            let search = alias_criteria.build_search(connection).await?;
-            let alias_page = search.first(connection, limit).await?;
-            searches.push(search);
-            page.rows.extend(alias_page.rows);
-            page.back_to = page.back_to.max(alias_page.back_to);
+        let owners = lookup::resolve_owner_aliases(connection, criteria.filter.channel.as_ref(), name).await?;
+        if !owners.is_empty() {
+            let back_to = page.back_to;
+            search = criteria.build_search_of_owners(connection, Vec::from_iter(owners)).await?;
+            page = search.clone().for_up_to(SEARCH_TIMEOUT).first(connection, limit).await?;
+            page.back_to = page.back_to.max(back_to);
         }
-        page.rows.sort_by_key(|row| std::cmp::Reverse(row.id));
-        page.rows.truncate(limit as usize);
     }
 
     if page.rows.len() == limit as usize {
-        warn_if_truncated(connection, &searches, limit).await?;
+        warn_if_truncated(connection, &search, limit).await?;
     }
     if let Some(back_to) = page.back_to {
         let back_to = back_to.to_rfc3339_opts(SecondsFormat::Secs, true);
@@ -219,14 +219,10 @@ async fn read_views(connection: &mut PgConnection, found: &[DeliveryRow]) -> Res
 /// Says so if a full list lacks matches, because `retry` and `cancel` would change those too.
 async fn warn_if_truncated(
     connection: &mut PgConnection,
-    searches: &[DeliverySearch],
+    search: &DeliverySearch,
     limit: u32,
 ) -> Result<(), sqlx::Error> {
-    let mut matches = Counted::default();
-    for search in searches {
-        let count = search.count(connection, MAX_COUNTED_MATCHES).await?;
-        matches = Counted { least: matches.least + count.least, more: matches.more || count.more };
-    }
+    let matches = search.count(connection, MAX_COUNTED_MATCHES).await?;
     let advice = "raise --limit, or add a filter";
     if matches.least > u64::from(limit) {
         print_stderr(format!("listed the newest {limit} of {matches} matches; {advice}"));

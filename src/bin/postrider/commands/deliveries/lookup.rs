@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 
 use postrider::channels::webhook::Webhook;
-use postrider::channels::{Email, built_in, holds, owners_meant, receivers_named};
-use postrider::queue::{self, Filter, channels_with_rows, count, declared};
+use postrider::channels::{Email, built_in, owners_meant};
+use postrider::internal::inspect::{channels_with_rows, count};
+use postrider::internal::{declared, holds, receivers_named};
+use postrider::queue::{self, Filter};
 use postrider_actors::{ChannelName, Reason, Status};
 use sqlx::PgConnection;
 
@@ -33,12 +35,11 @@ pub(super) async fn check_filter(connection: &mut PgConnection, filter: &Filter)
         check_channel_exists(connection, "--channel", channel).await?;
     }
 
-    let Some(Reason::Code(code)) =
+    let Some(Reason::Declared(kind)) =
         filter.error.filter(|error| ![Reason::SENDER_DIED, Reason::EFFECT_FAILED].contains(error))
     else {
         return Ok(());
     };
-    let Some(kind) = code.kind() else { return Ok(()) };
 
     let kinds = declared::error_kinds(connection).await.map_err(super::query_failure("listing error kinds"))?;
     if kinds.iter().any(|known| known == kind.name()) {

@@ -17,7 +17,8 @@ pub(crate) mod table;
 mod view;
 
 use clap::Subcommand;
-use postrider::queue::{BulkAction, ShortId, find_by_ending};
+use postrider::internal::inspect::{ShortId, find_by_ending};
+use postrider::internal::plans::BulkAction;
 use postrider_actors::{ChannelName, DeliveryId, Reason};
 use sqlx::PgConnection;
 
@@ -27,14 +28,13 @@ use self::hold::{HoldTargetArguments, ReleaseArguments};
 use self::relocate::MoveArguments;
 use crate::arguments::GlobalArguments;
 use crate::connection::{
-    BULK_TIMEOUT, COMMAND_TIMEOUT, ReconnectingSession, query_failure, with_connection, with_locking_session,
+    BULK_TIMEOUT, BULK_TIMEOUT_HINT, COMMAND_TIMEOUT, READ_TIMEOUT_HINT, ReconnectingSession, TIMEOUT_HINT,
+    query_failure, with_connection, with_connection_within, with_locking_session,
 };
 use crate::failure::{Exit, Failure};
 use crate::operator::OperatorArgument;
 use crate::run_until_interrupted;
 use crate::signals::ShutdownSignals;
-
-const TIMEOUT_HINT: &str = "a long transaction may lock the delivery's row; `postrider doctor` names it";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DeliveriesCommand {
@@ -209,7 +209,7 @@ pub(crate) async fn run(
                 hold::report_held_channels(connection, Some(channel.as_str())).await?;
                 owners::make_due(connection, channel, owner, *error, cause.as_deref(), &by).await
             };
-            run_until_interrupted(signals, with_locking_session(COMMAND_TIMEOUT, global, TIMEOUT_HINT, work)).await
+            run_until_interrupted(signals, with_locking_session(BULK_TIMEOUT, global, BULK_TIMEOUT_HINT, work)).await
         }
         DeliveriesCommand::Owners { channel, after, limit, json } => {
             let page = (after.as_deref(), *limit);
@@ -221,15 +221,16 @@ pub(crate) async fn run(
         }
         DeliveriesCommand::Hold { whose: target, by } => {
             let by = by.operator()?;
-            with_interruptible_connection(global, signals, async |connection| hold::hold(connection, target, &by).await)
-                .await
+            let work = async |connection: &mut PgConnection| hold::hold(connection, target, &by).await;
+            run_until_interrupted(signals, with_connection(global, TIMEOUT_HINT, work)).await
         }
         DeliveriesCommand::Release { whose: target, by } => {
             let by = by.operator()?;
-            with_interruptible_connection(global, signals, async |connection| {
-                hold::release(connection, target, &by).await
-            })
-            .await
+            // The release of a restored database changes all the mail that was set aside.
+            let (timeout, hint) =
+                if target.restored { (BULK_TIMEOUT, BULK_TIMEOUT_HINT) } else { (COMMAND_TIMEOUT, TIMEOUT_HINT) };
+            let work = async |connection: &mut PgConnection| hold::release(connection, target, &by).await;
+            run_until_interrupted(signals, with_connection_within(timeout, global, hint, work)).await
         }
         DeliveriesCommand::Held { channel, limit, json } => {
             let work = async |connection: &mut PgConnection| {
@@ -256,13 +257,13 @@ async fn resolve_short_id(connection: &mut PgConnection, id: &ShortId) -> Result
     }
 }
 
-/// Does `work` that normally takes a moment. A signal or the timeout of [`with_connection`] ends it.
+/// Does `work` that only reads. A signal or the timeout of [`with_connection`] ends it.
 async fn with_interruptible_connection(
     global: &GlobalArguments,
     signals: &mut ShutdownSignals,
     work: impl AsyncFnOnce(&mut PgConnection) -> Result<String, Failure>,
 ) -> Result<String, Failure> {
-    run_until_interrupted(signals, with_connection(global, TIMEOUT_HINT, work)).await
+    run_until_interrupted(signals, with_connection(global, READ_TIMEOUT_HINT, work)).await
 }
 
 async fn retry_or_cancel(

@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 
-use postrider::channels::holds::is_mail;
-use postrider::channels::{receiver_names, receivers_named};
+use postrider::internal::holds::is_mail;
+use postrider::internal::{receiver_names, unambiguous_names};
 use postrider::receivers::Receiver;
 use sqlx::PgConnection;
 use uuid::Uuid;
@@ -16,9 +16,12 @@ const CHOICE_COLUMNS: [Column; 3] = [
     Column { heading: "URL", min_width: 40 },
 ];
 
-/// The names of owners, by channel and owner.
+/// Names by channel and owner.
+type NamesByOwner = HashMap<(String, String), String>;
+
+/// The names of the owners in a table.
 pub(super) struct OwnerNames {
-    names: HashMap<(String, String), String>,
+    names: NamesByOwner,
     /// How many owners each name means, by channel and name.
     owner_counts: HashMap<(String, String), usize>,
 }
@@ -50,12 +53,13 @@ impl OwnerNames {
             *owner_counts.entry((channel.clone(), name.clone())).or_insert(0) += 1;
         }
         // A name can be ambiguous through a receiver that is not listed here: `acme` also matches `acme (billing)`.
-        for ((channel, owner), name) in
-            names.iter().filter(|((channel, _), _)| !is_mail(channel) && terminal_width().is_some())
-        {
-            // Removing the count marks the name as ambiguous, so the table shows the id.
-            if owner_label(connection, channel, owner).await != *name {
-                owner_counts.remove(&(channel.clone(), name.clone()));
+        if terminal_width().is_some() {
+            let labels = OwnerLabels::from_names(connection, names.clone()).await;
+            for ((channel, owner), name) in names.iter().filter(|((channel, _), _)| !is_mail(channel)) {
+                // Removing the count marks the name as ambiguous, so the table shows the id.
+                if labels.get(channel, owner) != name {
+                    owner_counts.remove(&(channel.clone(), name.clone()));
+                }
             }
         }
 
@@ -78,19 +82,40 @@ fn is_uuid(owner: &str) -> bool {
     owner.parse::<Uuid>().is_ok()
 }
 
-/// The word for exactly this owner in a message or a suggested command: the owner's name if possible, or else the id.
-pub(crate) async fn owner_label(connection: &mut PgConnection, channel: &str, owner: &str) -> String {
-    // A person's handle also stands for the owners of her addresses.
-    if !is_uuid(owner) || is_mail(channel) {
-        return owner.to_owned();
+/// The word for exactly one owner in a message or a suggested command: the owner's name if possible, or else the id.
+pub(super) struct OwnerLabels {
+    usable_names: NamesByOwner,
+}
+
+impl OwnerLabels {
+    /// Reads the labels of these owners in a fixed number of statements.
+    pub(super) async fn read(connection: &mut PgConnection, channel: &str, owners: &[&str]) -> Self {
+        let owners = owners.iter().map(|owner| (channel, *owner));
+        let owners: Vec<_> = owners.filter(|(channel, owner)| may_have_label(channel, owner)).collect();
+        let names = receiver_names(connection, &owners).await.unwrap_or_default();
+        Self::from_names(connection, names).await
     }
-    let name = async {
-        let name = receiver_names(connection, &[(channel, owner)]).await.ok()?.into_values().next()?;
-        let named = receivers_named(connection, Some(&channel.parse().ok()?), &name).await.ok()?;
+
+    /// Like [`read`](Self::read), for a caller that has the receivers' names.
+    pub(super) async fn from_names(connection: &mut PgConnection, mut names: NamesByOwner) -> Self {
         // A command would take a name that begins with a dash for a flag.
-        (matches!(&named[..], [only] if only.id == owner) && !name.starts_with('-')).then_some(name)
-    };
-    name.await.unwrap_or_else(|| owner.to_owned())
+        names.retain(|(channel, owner), name| may_have_label(channel, owner) && !name.starts_with('-'));
+        Self { usable_names: unambiguous_names(connection, names).await.unwrap_or_default() }
+    }
+
+    pub(super) fn get<'a>(&'a self, channel: &str, owner: &'a str) -> &'a str {
+        self.usable_names.get(&(channel.to_owned(), owner.to_owned())).map_or(owner, String::as_str)
+    }
+}
+
+/// Mail has none, because a person's handle also stands for the owners of her addresses.
+fn may_have_label(channel: &str, owner: &str) -> bool {
+    is_uuid(owner) && !is_mail(channel)
+}
+
+/// The label of a single owner. For several, use [`OwnerLabels`].
+pub(crate) async fn owner_label(connection: &mut PgConnection, channel: &str, owner: &str) -> String {
+    OwnerLabels::read(connection, channel, &[owner]).await.get(channel, owner).to_owned()
 }
 
 /// Lists receivers that share a name, so that an operator can choose one.

@@ -1,5 +1,7 @@
 //! `postrider deliveries owners` and `make-due`: counts the deliveries of each owner, and ends their backoffs.
 
+use std::collections::HashMap;
+
 use postrider::internal::make_due_by_cause;
 use postrider::queue::{self, Operator, OwnerCount, Waiting};
 use postrider_actors::{ChannelName, Reason, Status};
@@ -9,7 +11,7 @@ use sqlx::PgConnection;
 use super::names::OwnerNames;
 use super::table::{Column, Table};
 use super::{lookup, query_failure};
-use crate::connection::ReconnectingSession;
+use crate::connection::{BULK_TIMEOUT_HINT, ReconnectingSession};
 use crate::failure::Failure;
 use crate::json::to_json;
 use crate::shell::shell_quote;
@@ -51,14 +53,14 @@ pub(super) async fn list(
     lookup::check_channel_exists(connection, "--channel", channel).await?;
     let owners = queue::owners(connection, channel, after, limit).await.map_err(query_failure("listing owners"))?;
     let counts = queue::count_by_owner(connection, channel, &owners, MAX_COUNTED_DELIVERIES).await;
-    let counts = counts.map_err(query_failure("counting deliveries"))?;
+    let counts = group_by_owner(counts.map_err(query_failure("counting deliveries"))?);
 
     let is_page_full = owners.len() >= limit as usize;
     if let Some(last) = owners.last().filter(|_| is_page_full && !json) {
         print_stderr(format!("there may be more: pass --after {}", shell_quote(last)));
     }
     if json {
-        return to_json(&group_by_owner(&owners, &counts));
+        return to_json(&Vec::from_iter(owners.iter().map(|owner| to_owner_json(owner, &counts))));
     }
 
     if owners.is_empty() {
@@ -72,7 +74,7 @@ pub(super) async fn list(
     let mut table = Table::new(COLUMNS);
     for owner in &owners {
         let count = |status| {
-            let found = counts.iter().find(|count| count.owner == *owner && count.status == status);
+            let found = counts.get(owner).into_iter().flatten().find(|count| count.status == status);
             found.map_or("0".to_owned(), |count| format!("{}{}", count.deliveries, if count.capped { "+" } else { "" }))
         };
         let [pending, succeeded, failed, cancelled] = Status::ALL.map(count);
@@ -82,23 +84,20 @@ pub(super) async fn list(
     Ok(table.render_to_fit())
 }
 
-fn group_by_owner<'a>(owners: &'a [String], counts: &[OwnerCount]) -> Vec<OwnerJson<'a>> {
-    owners
-        .iter()
-        .map(|owner| {
-            let owner_counts = counts.iter().filter(|count| count.owner == *owner);
-            let counts = owner_counts.map(|count| {
-                let OwnerCount { status, deliveries, subjects, capped, .. } = count;
-                StatusCountJson {
-                    status: status.as_str(),
-                    deliveries: *deliveries,
-                    subjects: *subjects,
-                    capped: *capped,
-                }
-            });
-            OwnerJson { owner, counts: counts.collect() }
-        })
-        .collect()
+fn group_by_owner(counts: Vec<OwnerCount>) -> HashMap<String, Vec<OwnerCount>> {
+    let mut by_owner: HashMap<_, Vec<_>> = HashMap::new();
+    for count in counts {
+        by_owner.entry(count.owner.clone()).or_default().push(count);
+    }
+    by_owner
+}
+
+fn to_owner_json<'a>(owner: &'a str, counts: &HashMap<String, Vec<OwnerCount>>) -> OwnerJson<'a> {
+    let counts = counts.get(owner).into_iter().flatten().map(|count| {
+        let OwnerCount { status, deliveries, subjects, capped, .. } = count;
+        StatusCountJson { status: status.as_str(), deliveries: *deliveries, subjects: *subjects, capped: *capped }
+    });
+    OwnerJson { owner, counts: counts.collect() }
 }
 
 /// Works in batches. If it is interrupted, the deliveries of finished batches stay due.
@@ -118,7 +117,8 @@ pub(super) async fn make_due(
         runs += 1;
         make_due_by_cause(connection, channel, owner, Waiting::Retries(error), causes, by).await
     });
-    let made_due = making.await.map_err(query_failure("making deliveries due"))?;
+    let made_due =
+        making.await.map_err(|error| query_failure("making deliveries due")(error).advise(BULK_TIMEOUT_HINT))?;
     if runs > 1 {
         print_stderr("the count leaves out deliveries that were made due before the database ended the session");
     }

@@ -4,7 +4,8 @@ use std::fmt::Write;
 
 use chrono::{DateTime, SecondsFormat, Utc};
 use postrider::internal::diagnosis::{StoredReceipt, begin_snapshot};
-use postrider::queue::{self, Attempt, OperateError, messages};
+use postrider::internal::messages;
+use postrider::queue::{self, Attempt, OperateError};
 use postrider_actors::DeliveryId;
 use serde::Serialize;
 use sqlx::PgConnection;
@@ -85,7 +86,7 @@ fn render_attempts(attempts: &[Attempt]) -> String {
 
 fn render_delivery(listed: DeliveryView, now: DateTime<Utc>) -> String {
     let timing = listed.format_timing(now);
-    let DeliveryView { row, reason, event_type, address, handle, receiver, metadata, receipt } = listed;
+    let DeliveryView { row, reason, event_type, address, handle, receiver, metadata, receipt, done } = listed;
     let format_time =
         |at: DateTime<Utc>| format!("{} ({})", at.to_rfc3339_opts(SecondsFormat::Millis, true), messages::ago(at, now));
     let ordinal = row.ordinal.map(|ordinal| format!(", number {ordinal}")).unwrap_or_default();
@@ -100,6 +101,7 @@ fn render_delivery(listed: DeliveryView, now: DateTime<Utc>) -> String {
         ("next", reason.next_step),
         ("details", how_to_read),
         ("not sent", row.not_sent().map(str::to_owned)),
+        ("done there", done),
         ("relay", receipt.relay),
         ("provider id", receipt.provider_message_id),
         ("attempts", Some(row.attempts.to_string())),

@@ -1,7 +1,6 @@
 //! `postrider deliveries retry` and `cancel` of a single delivery.
 
-use postrider::channels::{Withheld, about, old_url_note};
-use postrider::internal::retry_warning;
+use postrider::internal::{Withheld, about, old_url_note, retry_warning};
 use postrider::queue::{self, OperateError, Operator};
 use postrider_actors::DeliveryId;
 

@@ -7,11 +7,13 @@ use postrider::internal::diagnosis::{
     AccessWarning, Incident, IncidentReason, RemainingAccess, Remedy, SentAnnouncement, Severity, StatusReport,
     announcements_in_progress, cause_filter, read_status, remedy_of,
 };
-use postrider::queue::{self, Problem, ProblemState, ReplicaTrouble, messages::ago};
+use postrider::internal::inspect::ReplicaTrouble;
+use postrider::internal::messages::ago;
+use postrider::queue::{self, Problem, ProblemState};
 use serde::Serialize;
 use sqlx::PgConnection;
 
-use super::names::owner_label;
+use super::names::OwnerLabels;
 use super::remedy::format_command;
 use super::table::{self, terminal_width};
 use super::{hold, query_failure};
@@ -51,14 +53,17 @@ pub(super) async fn summary(connection: &mut PgConnection, json: bool) -> Result
     let only_owner = None;
     let status =
         read_status(connection, only_channel, only_owner).await.map_err(query_failure("looking for problems"))?;
+    let notes_on_groups = Vec::from_iter(status.access.notes_on_groups().iter().map(|note| escape_controls(note)));
     if json {
+        notes_on_groups.into_iter().for_each(print_stderr);
         return render_json(&status);
     }
 
     let access = &status.access.warnings;
     let announcements =
         announcements_in_progress(connection).await.map_err(query_failure("reading the announcements"))?;
-    if status.incidents.is_empty() && status.old.is_empty() && status.replicas.is_empty() && access.is_empty() {
+    let has_scim_notes = !access.is_empty() || !notes_on_groups.is_empty();
+    if status.incidents.is_empty() && status.old.is_empty() && status.replicas.is_empty() && !has_scim_notes {
         print_stderr(&status.headline.text);
         let is_healthy = faults.is_empty() && status.headline.severity == Severity::Notice;
         print_stderr(format!(
@@ -69,10 +74,15 @@ pub(super) async fn summary(connection: &mut PgConnection, json: bool) -> Result
         return Ok(String::new());
     }
 
+    let incidents = || status.incidents.iter().chain(&status.old);
+    let problems = incidents().flat_map(|incident| &incident.reasons).map(|reason| &reason.problem);
+    let names = problems
+        .filter_map(|problem| Some(((problem.channel.clone(), problem.owner.clone()?), problem.receiver.clone()?)))
+        .collect();
+    let labels = OwnerLabels::from_names(connection, names).await;
+
     let mut blocks = vec![format!("{}\n", status.headline.text)];
-    for incident in status.incidents.iter().chain(&status.old) {
-        blocks.push(render_incident(connection, incident, &status).await);
-    }
+    blocks.extend(incidents().map(|incident| render_incident(incident, &status, &labels)));
     // Insert the replicas among the incidents, which are sorted with the most severe first. Fill the later position
     // first, so that the earlier one stays valid. `1 +` skips the headline.
     for (has_recovered, after_severity) in [(true, Severity::Warning), (false, Severity::Critical)] {
@@ -83,7 +93,8 @@ pub(super) async fn summary(connection: &mut PgConnection, json: bool) -> Result
     // Only an outage is more urgent than access that remains.
     let position = 1 + status.incidents.partition_point(|incident| incident.severity <= Severity::Critical);
     blocks.splice(position..position, access.iter().map(render_access_warning));
-    blocks.extend(status.access.partial_note().map(|note| format!("scim:\n{}", wrap_indented("", note))));
+    let notes = status.access.partial_note().into_iter().chain(notes_on_groups.iter().map(String::as_str));
+    blocks.extend(notes.map(|note| format!("scim:\n{}", wrap_indented("", note))));
 
     let reasons = status.incidents.iter().flat_map(|incident| &incident.reasons);
     let mut reasons = reasons.filter(|reason| reason.diagnosis.severity != Severity::Notice);
@@ -161,7 +172,7 @@ fn render_replica(sentence: Option<&str>, replica: &ReplicaTrouble) -> String {
     format!("{}:\n{problems}  next: {}\n", escape_controls(&replica.name), replica.next_step)
 }
 
-async fn render_incident(connection: &mut PgConnection, incident: &Incident, status: &StatusReport) -> String {
+fn render_incident(incident: &Incident, status: &StatusReport, labels: &OwnerLabels) -> String {
     let now = status.now;
     let recent_since = status.recent.to_rfc3339_opts(SecondsFormat::Secs, true);
     let has_old_reasons =
@@ -176,10 +187,7 @@ async fn render_incident(connection: &mut PgConnection, incident: &Incident, sta
         _ => "",
     };
 
-    let owner = match owner {
-        Some(owner) => Some(owner_label(connection, channel, owner).await),
-        None => None,
-    };
+    let owner = owner.as_deref().map(|owner| labels.get(channel, owner));
 
     let mut text = format!("{channel}: {affected}{urgency}\n");
     for reason in &incident.reasons {
@@ -193,7 +201,7 @@ async fn render_incident(connection: &mut PgConnection, incident: &Incident, sta
 
         if let Some(remedy) = diagnosis.advised_remedy() {
             let causes = reason.cause_filter.as_deref();
-            let command = format_command(remedy, channel, owner.as_deref(), diagnosis.error.as_deref(), causes);
+            let command = format_command(remedy, channel, owner, diagnosis.error.as_deref(), causes);
             // The suggested command must select only the deliveries that this reason counts.
             let period = match remedy {
                 Remedy::Retry | Remedy::Cancel if reason.is_old() => format!(" --until {recent_since}"),

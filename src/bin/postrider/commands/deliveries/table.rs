@@ -2,6 +2,8 @@
 
 use std::io::{self, IsTerminal};
 
+use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
+
 use crate::shell::escape_controls;
 
 /// A column's heading, and the minimum width at which its cells are still of use.
@@ -47,7 +49,7 @@ impl<const N: usize> Table<N> {
     /// Returns the lines, headings first. If `width` is given, no line is longer, and empty columns are left out.
     pub(crate) fn render(&self, width: Option<usize>) -> String {
         let whole = (0..N).filter_map(|column| {
-            let widest = self.rows.iter().map(|row| display_width(&row[column])).max().unwrap_or(0);
+            let widest = self.rows.iter().map(|row| row[column].width()).max().unwrap_or(0);
             (widest > 0 || width.is_none()).then(|| (column, widest.max(self.columns[column].heading.len())))
         });
         let lines = self.lay_out(whole.collect(), width.unwrap_or(usize::MAX));
@@ -99,31 +101,19 @@ fn line_width(line: &[(usize, usize)]) -> usize {
     line.iter().map(|(_, width)| width + COLUMN_GAP.len()).sum::<usize>().saturating_sub(COLUMN_GAP.len())
 }
 
-/// East Asian scripts and emoji take two columns of a terminal.
-fn char_width(character: char) -> usize {
-    match u32::from(character) {
-        0x1100..=0x115F | 0x2E80..=0xD7A3 | 0xF900..=0xFAFF | 0xFE30..=0xFF60 | 0x1F300..=0x3FFFF => 2,
-        _ => 1,
-    }
-}
-
-fn display_width(text: &str) -> usize {
-    text.chars().map(char_width).sum()
-}
-
 fn pad(text: &str, width: usize) -> String {
     let text = truncate(text, width);
-    format!("{text}{}", " ".repeat(width.saturating_sub(display_width(&text))))
+    format!("{text}{}", " ".repeat(width.saturating_sub(text.width())))
 }
 
 /// Shortens a text to `width` columns. An ellipsis marks the cut.
 pub(crate) fn truncate(text: &str, width: usize) -> String {
-    if display_width(text) <= width {
+    if text.width() <= width {
         return text.to_owned();
     }
     let mut used = 0;
     let kept = text.chars().take_while(|&character| {
-        used += char_width(character);
+        used += character.width().unwrap_or(0);
         used < width
     });
     kept.chain(['…']).collect()
@@ -133,7 +123,7 @@ pub(crate) fn truncate(text: &str, width: usize) -> String {
 pub(crate) fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split(' ') {
-        match lines.last_mut().filter(|line| display_width(line) + display_width(word) < width) {
+        match lines.last_mut().filter(|line| line.width() + word.width() < width) {
             Some(line) => line.extend([" ", word]),
             None => lines.push(word.to_owned()),
         }
@@ -166,6 +156,11 @@ mod tests {
     #[test]
     fn a_terminal_gets_no_empty_column_and_the_widest_one_is_cut() {
         assert_eq!(sample_table().render(Some(20)), "ID   URL\n1    https://client…\n222  https://b.exam…\n");
+    }
+
+    #[test]
+    fn a_combining_mark_takes_no_column_and_a_wide_character_takes_two() {
+        assert_eq!(pad("e\u{301}製", 4), "e\u{301}製 ");
     }
 
     #[test]

@@ -1,11 +1,11 @@
 //! A delivery as `list` and `show` print it. docs/cli.md documents the fields of its JSON.
 
 use chrono::{DateTime, Utc};
-use postrider::channels::holds::is_mail;
-use postrider::channels::receiver_names;
 use postrider::channels::webhook::Webhook;
 use postrider::internal::diagnosis::{DeliveryDetails, Diagnosis, Remedy, StoredReceipt, diagnose, listed_event_type};
-use postrider::queue::{DeliveryRow, messages};
+use postrider::internal::holds::is_mail;
+use postrider::internal::{messages, receiver_names};
+use postrider::queue::DeliveryRow;
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
@@ -25,6 +25,8 @@ pub(super) struct DeliveryView {
     /// The stored text, because the row's parsed metadata has rounded long numbers.
     pub(super) metadata: Option<Box<RawValue>>,
     pub(super) receipt: StoredReceipt,
+    /// What a SCIM change has done, in words.
+    pub(super) done: Option<String>,
 }
 
 impl DeliveryView {
@@ -38,6 +40,7 @@ impl DeliveryView {
     }
 
     fn new(details: DeliveryDetails, reason: Diagnosis) -> Result<Self, sqlx::Error> {
+        let done = details.done_in_words();
         let DeliveryDetails { row, event_type, address, receipt, metadata_text, .. } = details;
 
         // The row has a substitute for metadata that would break a reader's parser.
@@ -45,7 +48,7 @@ impl DeliveryView {
         let metadata = text.map(RawValue::from_string).or_else(|| row.metadata.as_ref().map(to_raw_value));
         let metadata = metadata.transpose().map_err(sqlx::Error::decode)?;
 
-        Ok(Self { row, reason, event_type, address, handle: None, receiver: None, metadata, receipt })
+        Ok(Self { row, reason, event_type, address, handle: None, receiver: None, metadata, receipt, done })
     }
 
     /// Sets `handle` or `receiver`. A role that may only use the queue is refused the names, and sees ids instead. So

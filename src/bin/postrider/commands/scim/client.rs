@@ -8,13 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
+use postrider::Limits;
 use postrider::actors::{ChannelName, Reason};
 use postrider::channels::Scim;
 use postrider::channels::scim::CompareError;
 use postrider::identity::{DestinationId, ReferenceDirectory};
 use postrider::internal::settings::parse_channel_number;
 use postrider::internal::{build_https_client, local_secrets};
-use postrider::model::limits::Limits;
 use postrider::outbound::HttpsConfig;
 use sqlx::PgConnection;
 use uuid::Uuid;

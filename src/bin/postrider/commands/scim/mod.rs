@@ -8,21 +8,22 @@ use clap::{Args, Subcommand, ValueEnum};
 use postrider::channels::scim::{ChangeMethod, DestinationDetails, DestinationSettings, Destinations};
 use postrider::internal::has_host_directory;
 use postrider::keys::secrets::SecretRef;
+use postrider::receivers::AccessChange;
 use sqlx::PgConnection;
 
 use self::sync::SyncArguments;
+use super::deliveries::bulk::ask;
 use super::receivers::{self, NoArguments, ReceiverCommand, ReceiverFlags};
 use crate::CommandOutput;
 use crate::arguments::GlobalArguments;
 use crate::failure::Failure;
+use crate::shell::shell_quote;
+use crate::stderr::print_stderr;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ScimCommand {
     #[command(flatten)]
     Shared(ReceiverCommand<DestinationFlags>),
-    /// An alias for the verbs of `scim` itself.
-    #[command(subcommand, hide = true)]
-    Destinations(ReceiverCommand<DestinationFlags>),
     /// Compare destinations with every account and group, and send the differences. This replaces older pending
     /// deliveries. A failed one stays until the new delivery has a result, or is cancelled if nothing differs.
     ///
@@ -46,6 +47,16 @@ pub(crate) struct DestinationFlags {
     /// tries the other if that one is refused.
     #[arg(long, value_name = "auto|patch|put", hide_possible_values = true)]
     method: Option<ChangeMethodArgument>,
+    /// Send only this group and its members, by the id that put_group has got. Repeat the flag for more. With set,
+    /// these replace the present groups. A destination without groups gets everyone.
+    #[arg(long = "group", value_name = "ID")]
+    groups: Vec<String>,
+    /// End the assignment of groups, and send every account and group.
+    #[arg(long, conflicts_with = "groups")]
+    everyone: bool,
+    /// Do not ask before a change of the groups adds or disables people.
+    #[arg(long)]
+    yes: bool,
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -61,8 +72,6 @@ impl ReceiverFlags for DestinationFlags {
     const COMMAND_NAME: &'static str = "scim";
     const CREDENTIALS_HINT: Option<&'static str> =
         Some("name the secret with the Authorization header in --authorization");
-    const HOLD_ALIASES: &'static [&'static str] = &["pause"];
-    const RELEASE_ALIASES: &'static [&'static str] = &["resume"];
 
     fn settings(&self, _: Option<&NoArguments>) -> DestinationSettings {
         let mut settings = DestinationSettings::default();
@@ -73,13 +82,35 @@ impl ReceiverFlags for DestinationFlags {
             ChangeMethodArgument::Patch => ChangeMethod::Patch,
             ChangeMethodArgument::Put => ChangeMethod::Put,
         });
+        settings.groups = Some(self.groups.clone()).filter(|groups| !groups.is_empty());
+        settings.everyone = self.everyone;
         settings
     }
 
+    fn may_ask(&self) -> bool {
+        self.everyone || !self.groups.is_empty()
+    }
+
+    async fn confirm(&self, settings: &mut DestinationSettings, change: AccessChange) -> Result<(), Failure> {
+        if self.yes {
+            print_stderr(format!("the new groups will {change}"));
+            // A script means the groups, even if a member joins meanwhile.
+            settings.confirmed = AccessChange::new(u64::MAX, u64::MAX);
+            return Ok(());
+        }
+        ask(&format!("The new groups will {change}. Change them?"), "pass --yes to confirm").await?;
+        settings.confirmed = change;
+        Ok(())
+    }
+
     fn state_and_settings_cells(destination: &DestinationDetails) -> (String, String) {
-        let DestinationDetails { status, method, unfinished, failed, last_error, .. } = destination;
+        let DestinationDetails { status, method, groups, unfinished, failed, last_error, .. } = destination;
         let error = last_error.as_ref().map(|error| format!(" ({error})")).unwrap_or_default();
-        (format!("{status}: {unfinished} unfinished, {failed} failed{error}"), format!("--method {method}"))
+        let groups = match groups.as_deref() {
+            Some([]) => "; gets nobody, because its groups were removed".to_owned(),
+            groups => groups.into_iter().flatten().map(|id| format!(" --group {}", shell_quote(id))).collect(),
+        };
+        (format!("{status}: {unfinished} unfinished, {failed} failed{error}"), format!("--method {method}{groups}"))
     }
 
     async fn hint_after_add(&self, connection: &mut PgConnection, name: &str) -> String {
@@ -93,9 +124,7 @@ impl ReceiverFlags for DestinationFlags {
 
 pub(crate) async fn run(global: &GlobalArguments, command: &ScimCommand) -> Result<CommandOutput, Failure> {
     match command {
-        ScimCommand::Shared(verb) | ScimCommand::Destinations(verb) => {
-            receivers::run(global, verb).await.map(CommandOutput::from)
-        }
+        ScimCommand::Shared(verb) => receivers::run(global, verb).await.map(CommandOutput::from),
         ScimCommand::Sync(arguments) => sync::run(global, arguments).await,
     }
 }

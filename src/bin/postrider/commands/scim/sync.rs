@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use clap::{ArgGroup, Args};
+use postrider::Recorder;
 use postrider::channels::Scim;
 use postrider::channels::scim::{
     Action, ComparisonProgress, Repaired, ScimDestination, SynchroniseError, Synchronised, destinations, resend,
     synchronise,
 };
-use postrider::host::recorder::Recorder;
 use postrider::identity::ReferenceDirectory;
 use postrider::internal::has_host_directory;
 use sqlx::PgConnection;

@@ -17,9 +17,9 @@ use sqlx::PgConnection;
 
 use self::replay::ReplayArguments;
 use self::sealed::HeaderAndSecretFlags;
-use super::receivers::{self, NoArguments, ReceiverCommand, ReceiverFlags, TIMEOUT_HINT, not_found_failure};
+use super::receivers::{self, NoArguments, ReceiverCommand, ReceiverFlags, not_found_failure};
 use crate::arguments::GlobalArguments;
-use crate::connection::{BULK_TIMEOUT, query_failure, with_connection, with_connection_within};
+use crate::connection::{BULK_TIMEOUT, TIMEOUT_HINT, query_failure, with_connection, with_connection_within};
 use crate::failure::{Exit, Failure};
 use crate::operator::OperatorArgument;
 use crate::shell::shell_quote;
@@ -80,7 +80,7 @@ impl WebhookKeyArguments {
 pub(crate) struct EndpointFlags {
     /// The customer or tenant that the endpoint belongs to, by the name that your service sends events with. A new
     /// endpoint needs it.
-    #[arg(long = "customer", alias = "owner", value_name = "NAME")]
+    #[arg(long = "customer", value_name = "NAME")]
     owner: Option<String>,
     /// An event type to send to the endpoint: invoice.paid, invoice.* for all types with that prefix, or * for all
     /// types. Repeat it for several. A new endpoint gets all types.
@@ -109,7 +109,6 @@ impl ReceiverFlags for EndpointFlags {
     type AddArguments = NoArguments;
     const COMMAND_NAME: &'static str = "webhooks";
     const CREDENTIALS_HINT: Option<&'static str> = Some("write user:password into a file, and pass --basic-file FILE");
-    const RELEASE_ALIASES: &'static [&'static str] = &["resume"];
 
     fn settings(&self, _: Option<&NoArguments>) -> EndpointSettings {
         let mut settings = EndpointSettings::default();

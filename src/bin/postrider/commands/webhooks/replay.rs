@@ -5,7 +5,7 @@ use postrider::channels::webhook::{EndpointId, Replay, Webhook};
 use sqlx::PgConnection;
 
 use super::EndpointFlags;
-use crate::commands::deliveries::filters::{FilterPurpose, PeriodArguments};
+use crate::commands::deliveries::filters::PeriodArguments;
 use crate::commands::deliveries::hold::report_held_channels;
 use crate::commands::receivers::warn_of_old_url;
 use crate::connection::query_failure;
@@ -39,7 +39,7 @@ pub(super) async fn replay(
             Failure::new(Exit::Usage, "--since is missing").advise("pass the start of the period, such as --since 3h")
         );
     }
-    let mut replay = Replay::of(arguments.period.resolve(&mut *connection, FilterPurpose::Change).await?);
+    let mut replay = Replay::of(arguments.period.resolve(&mut *connection).await?);
     (replay.accepted, replay.cancelled) = (arguments.accepted, arguments.cancelled);
     let sent = replay.send(connection, endpoint, &by).await.map_err(query_failure("sending messages again"))?;
     report_held_channels(connection, Some(Webhook::channel_name().as_str())).await?;

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use postrider::channels::webhook::{EndpointSecret, HeaderChanges};
-use postrider::keys::text_file::{self, SMALL, TextProblem};
+use postrider::internal::text_file::{self, SMALL};
+use postrider::keys::text_file::TextProblem;
 
 use crate::commands::STDIN_PATH;
 use crate::failure::{Exit, Failure};

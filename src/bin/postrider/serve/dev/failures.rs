@@ -4,8 +4,8 @@ use std::error::Error;
 use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
-use postrider::channels::{Topic, topics};
-use postrider::queue::messages::error_in_words;
+use postrider::internal::messages::error_in_words;
+use postrider::internal::{Topic, topics};
 use postrider::telemetry::observers::{Observer, Transition};
 use postrider_actors::{Reason, Status};
 use sqlx::PgPool;
@@ -87,7 +87,11 @@ impl FailureObserver {
 
 /// Some of the usual descriptions name flags that only `serve` has.
 fn describe_reason(reason: Reason) -> String {
-    let declared = if let Reason::Code(code) = reason { code.kind() } else { None };
+    let declared = match reason {
+        Reason::Declared(kind) => Some(kind),
+        Reason::Code(code) => code.kind(),
+        _ => None,
+    };
     match declared {
         _ if reason == Reason::RefusedDestination => REMOTE_RECEIVER_MESSAGE.to_owned(),
         Some(kind) if kind.name() == "missing_seal_key" => WRONG_SEAL_KEY_MESSAGE.to_owned(),

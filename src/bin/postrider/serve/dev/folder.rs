@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use postrider::channels::mail::links::LinkKey;
+use postrider::keys::link_key::LinkKey;
 use postrider::keys::signing::{SigningAlgorithm, SigningKey};
 
 use crate::arguments::GlobalArguments;

@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 
 use super::language::normalise_tag;
 use crate::channels::mail::content::error::TemplateError;
-use crate::keys::text_file::{self, TextProblem};
+use crate::keys::text_file::{TextProblem, reading};
 
 const MAX_TEMPLATE_BYTES: u64 = 256 * 1024;
 /// How deep misplaced templates are looked for.
@@ -68,7 +68,7 @@ pub(super) fn read_sample_fields(folder: &Path, name: &str) -> Result<Map<String
             format!("{problem}; a new e-mail needs this file, with an example of its fields as a JSON object"),
         )
     };
-    let text = text_file::read(&path, MAX_TEMPLATE_BYTES).map_err(|error| advised(error.problem.to_string()))?;
+    let text = reading::read(&path, MAX_TEMPLATE_BYTES).map_err(|error| advised(error.problem.to_string()))?;
     serde_json::from_str(&text).map_err(|error| advised(error.to_string()))
 }
 
@@ -85,7 +85,7 @@ fn read_layer(folder: &Path) -> Result<TemplateLayer, TemplateError> {
             .rsplit_once('.')
             .filter(|(name, extension)| is_template_name(name) && matches!(*extension, "txt" | "html"));
         let Some((name, extension)) = named else { return Err(file_error(&path, NAMING_ADVICE)) };
-        let source = text_file::read(&path, MAX_TEMPLATE_BYTES).map_err(|error| file_error(&path, error.problem))?;
+        let source = reading::read(&path, MAX_TEMPLATE_BYTES).map_err(|error| file_error(&path, error.problem))?;
         if let Some(problem) = find_control_character(&source) {
             return Err(file_error(&path, problem));
         }

@@ -14,7 +14,6 @@ use super::provider::{
 };
 use super::refusal::ProviderRefusal;
 use crate::channels::mail::message::decomposed::{AttachedFile, DecomposedMessage, UnsupportedError};
-use crate::keys::hex;
 
 /// Each of these holds a list (RFC 5322 3.6.5, RFC 2369), so one header can say what several do.
 const COMMA_SEPARATED_HEADERS: &[&str] =
@@ -102,7 +101,7 @@ impl Provider for Resend {
         )?;
 
         // Resend refuses a known key with another body, and a template may change between two attempts.
-        let hash = hex(digest(&SHA256, &request.body).as_ref());
+        let hash = hex::encode(digest(&SHA256, &request.body));
         let idempotency_key = match mail.delivery {
             Some(delivery) => format!("{delivery}/{hash}"),
             None => hash,

@@ -1,12 +1,11 @@
-//! Signs a request to Amazon SES by AWS Signature Version 4, with a static key. The crate aws-sigv4 would bring a
-//! second crypto provider.
+//! Signs a request to Amazon SES by AWS Signature Version 4, with a static key. The crate aws-sigv4 would bring four
+//! more crates, and need nearly as much code around it.
 
 use aws_lc_rs::digest::{SHA256, digest};
 use aws_lc_rs::hmac;
 use chrono::{DateTime, Utc};
 
 use super::provider::{ProviderAccount, ProviderRequest};
-use crate::keys::hex;
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 
@@ -35,7 +34,7 @@ pub(super) fn sign(
     for part in scope.split('/') {
         signing_key = hmac_sha256(&signing_key, part);
     }
-    let signature = hex(&hmac_sha256(&signing_key, &string_to_sign));
+    let signature = hex::encode(hmac_sha256(&signing_key, &string_to_sign));
 
     let credential = format!("{}/{scope}", account.user);
     request.header(
@@ -49,5 +48,5 @@ fn hmac_sha256(key: &[u8], text: &str) -> Vec<u8> {
 }
 
 fn sha256_hex(bytes: &[u8]) -> String {
-    hex(digest(&SHA256, bytes).as_ref())
+    hex::encode(digest(&SHA256, bytes))
 }

@@ -2,13 +2,18 @@
 //!
 //! Four connections leave room for a reset at almost any relay, but a newsletter then takes hours. More connections
 //! harm no reset only if the relay has room to spare. So they are lent one by one while the relay is no slower with
-//! them, and none is lent for a time after the relay has shown a limit.
+//! them, and none is lent for a time after any refusal that may be a limit.
+//!
+//! A relay may enforce its limit with a 5xx in unknown words. So a refusal that the loans may have caused is retried.
+//! A replica that has lent nothing does not know of another's loans, but replicas share a newsletter, and so they
+//! usually lend at the same time.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::channels::mail::relays::judge::{RelaySendError, SmtpStep};
+use crate::channels::mail::relays::hint::RefusalHint;
+use crate::channels::mail::relays::judge::RelaySendError;
 use crate::channels::mail::relays::limit::RelayLimit;
 
 /// The default slots of the channel `announcement`.
@@ -36,8 +41,11 @@ const MAX_LATENCY: Duration = Duration::from_secs(1);
 const PAUSE_AFTER_LIMIT: Duration = Duration::from_secs(600);
 /// The limit may count by the minute or the hour, and resets wait until then each time that loans use it up.
 const PAUSE_AFTER_MESSAGE_LIMIT: Duration = Duration::from_secs(24 * 3600);
-/// A temporary failure may be a limit in unknown words, or concern only one mail.
+/// Any other failure may be a limit in unknown words, or concern only one mail.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(60);
+/// A limit that slides lets single messages through, so an accepted mail does not show that it is over. If the relay
+/// refuses all mail for longer, `blame.rs` keeps that mail.
+const REFUSAL_DOUBT_DURATION: Duration = Duration::from_secs(120);
 /// The borrowed connections become idle within this time after a pause has begun.
 const CLOSING_PERIOD: Duration = Duration::from_secs(2);
 
@@ -49,8 +57,8 @@ pub(crate) struct BulkLoans {
     /// A moving average from the warm-up.
     usual_latency: Duration,
     last_accepted_at: Option<Instant>,
-    /// The relay has deferred a recipient since it last accepted a bulk mail.
-    has_deferred_recipient: bool,
+    /// Until then, a refusal may be due to the loans.
+    refusals_doubted_until: Option<Instant>,
     paused_until: Option<Instant>,
     closing_until: Option<Instant>,
 }
@@ -73,9 +81,18 @@ impl BulkLoans {
         self.lent -= 1;
     }
 
+    /// Whether the relay may be under the load of loans now. Each loan ends with its mail, so the credit counts too.
+    fn is_lending(&self, now: Instant) -> bool {
+        self.lent > 0 || self.current_credit(now) > WARM_UP_CREDIT
+    }
+
+    /// Whether the loans may have caused a refusal that has been observed.
+    pub(in crate::channels::mail::relays) fn may_have_caused(&self, error: RelaySendError, now: Instant) -> bool {
+        !error.is_about_mailbox() && self.refusals_doubted_until > Some(now)
+    }
+
     /// Notes a bulk mail that the relay has accepted after `latency`.
     pub(crate) fn observe_acceptance(&mut self, latency: Duration, now: Instant) {
-        self.has_deferred_recipient = false;
         if self.paused_until > Some(now) {
             return;
         }
@@ -93,15 +110,20 @@ impl BulkLoans {
     }
 
     pub(super) fn observe_refusal(&mut self, error: RelaySendError, now: Instant) {
-        let is_temporary = !error.is_permanent() && !error.is_about_mailbox();
+        if error.is_about_mailbox() {
+            return;
+        }
+        if error.is_permanent() && self.is_lending(now) {
+            self.refusals_doubted_until = Some(now + REFUSAL_DOUBT_DURATION);
+        }
+
+        // Each long list has some addresses that are greylisted or dead.
+        let names_recipient = matches!(error.hint, Some(RefusalHint::Greylisted | RefusalHint::PerhapsNoMailbox));
         if error.is_sender_limit() && !matches!(error.limit(), Some(RelayLimit::Connections | RelayLimit::Logins)) {
             self.observe_message_limit(now);
         } else if error.is_sender_limit() {
             self.observe_limit(now);
-        } else if is_temporary && error.step == SmtpStep::Rcpt && error.is_4xx() && !self.has_deferred_recipient {
-            // Each long list has some addresses that are greylisted, or whose domain is gone.
-            self.has_deferred_recipient = true;
-        } else if is_temporary {
+        } else if !names_recipient || error.affects_other_mail {
             self.pause(PAUSE_AFTER_FAILURE, now);
         }
     }
@@ -137,8 +159,7 @@ impl BulkLoans {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::channels::mail::relays::hint::RefusalHint;
-    use crate::channels::mail::relays::judge::classify_unexpected_reply;
+    use crate::channels::mail::relays::judge::{SmtpStep, classify_unexpected_reply};
 
     const USUAL: Duration = Duration::from_millis(100);
 
@@ -190,18 +211,35 @@ mod tests {
     }
 
     #[test]
-    fn only_two_deferred_recipients_in_a_row_end_the_loans() {
+    fn only_a_refusal_under_loans_is_doubted_and_only_for_two_minutes() {
         let loans = &mut BulkLoans::default();
         let now = Instant::now();
-        let deferral = RelaySendError::new(SmtpStep::Rcpt, classify_unexpected_reply(450), None);
-        for _ in 0..2 {
-            accept_many(loans, USUAL, now);
-            loans.observe_refusal(deferral, now);
-            assert_eq!(count_loans(loans, 0, now), 14);
-        }
+        let refusal = |hint| RelaySendError::new(SmtpStep::Rcpt, classify_unexpected_reply(550), hint);
+        loans.observe_refusal(refusal(Some(RefusalHint::PerhapsNoMailbox)), now);
+        assert!(!loans.may_have_caused(refusal(None), now));
 
-        loans.observe_refusal(deferral, now);
-        assert_eq!(count_loans(loans, 0, now), 0);
+        accept_many(loans, USUAL, now);
+        loans.observe_refusal(refusal(None), now);
+        assert!(!loans.may_have_caused(refusal(Some(RefusalHint::NoMailbox)), now));
+        let is_doubted = |seconds| loans.may_have_caused(refusal(None), now + Duration::from_secs(seconds));
+        assert_eq!([119, 120].map(is_doubted), [true, false]);
+    }
+
+    #[test]
+    fn a_refused_recipient_ends_the_loans_unless_the_reply_names_the_mailbox() {
+        let now = Instant::now();
+        for (code, hint, expected) in [
+            (450, None, 0),
+            (550, None, 0),
+            (450, Some(RefusalHint::NoMailbox), 14),
+            (450, Some(RefusalHint::Greylisted), 14),
+            (550, Some(RefusalHint::PerhapsNoMailbox), 14),
+        ] {
+            let loans = &mut BulkLoans::default();
+            accept_many(loans, USUAL, now);
+            loans.observe_refusal(RelaySendError::new(SmtpStep::Rcpt, classify_unexpected_reply(code), hint), now);
+            assert_eq!(count_loans(loans, 0, now), expected, "{code} {hint:?}");
+        }
     }
 
     #[test]
@@ -213,7 +251,8 @@ mod tests {
             (454, Some(RefusalHint::Limit(RelayLimit::Logins)), [0, 0, 14, 14, 14]),
             (451, None, [0, 14, 14, 14, 14]),
             (452, Some(RefusalHint::MailboxFull), [14; 5]),
-            (554, None, [14; 5]),
+            (550, Some(RefusalHint::NoMailbox), [14; 5]),
+            (554, None, [0, 14, 14, 14, 14]),
         ] {
             let counts = [59, 599, 600, 86_399, 86_400].map(|seconds| {
                 let loans = &mut BulkLoans::default();

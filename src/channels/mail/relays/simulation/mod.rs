@@ -99,6 +99,7 @@ impl World {
             )
         };
         match (seen.arrived, plain.observed[index].arrived) {
+            (None, _) if last.outcome == Outcome::Succeeded => Some("a mail succeeds although no relay has it"),
             _ if attempts.iter().filter(|attempt| attempt.was_unanswered).count() > MAX_COPIES => {
                 Some("a mail is repeated too often")
             }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use postrider_actors::Outcome;
 
 use super::queue::{self, RunResult};
+use super::scorecard::rate_above_four_connections;
 use super::world::{MailFate, MailKind, RelayAction, SessionStep, World};
 
 /// A relay that takes so many milliseconds for each mail. The simulated round trip is 50 of them.
@@ -44,6 +45,15 @@ fn a_burst_beside_a_newsletter_stays_within_36_connections() {
         mail.recorded = Duration::from_secs(30);
     }
     assert_eq!(queue::run(&world, false).max_connections, 36);
+}
+
+#[test]
+fn a_relay_that_refuses_for_good_under_the_loans_loses_no_newsletter_and_no_reset() {
+    for replicas in [1, 2] {
+        let ours = queue::run_on_replicas(replicas, &rate_above_four_connections(0, replicas), false);
+        assert!(was_any_deferred(&ours), "the loans must reach the limit");
+        assert_eq!(ours.observed.iter().filter(|seen| seen.arrived.is_none()).count(), 0, "{replicas} replicas");
+    }
 }
 
 #[test]

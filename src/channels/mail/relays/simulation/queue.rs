@@ -7,7 +7,8 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use postrider_actors::{Backoff, Outcome, Reason};
+use postrider_actors::internal::WaitLimits;
+use postrider_actors::{Backoff, Outcome, Reason, Verdict};
 use tokio::sync::{Notify, oneshot};
 use tokio::task::{JoinSet, LocalSet};
 use tokio::time::{Instant, sleep, timeout};
@@ -243,17 +244,23 @@ impl SimulatedQueue {
                 recorded_at: timestamp(plan.recorded),
                 claimed_at: timestamp(began),
             };
-            let left = if self.replicas.is_some() { last_at.saturating_sub(ended) } else { Duration::MAX };
-            let in_time = |wait| postrider_actors::internal::cap_wait_before_expiry(wait, left);
-            wait = match outcome {
-                Outcome::Deferred { wait, .. } => in_time(wait),
-                Outcome::Retry { .. } => {
+            let limits = WaitLimits {
+                message_time_left: self.replicas.is_some().then(|| last_at.saturating_sub(ended)),
+                max_backoff: info.max_retry_delay(pace, backoff, ended - began),
+                min_wait: info.min_retry_delay(pace, backoff.cap),
+                ..WaitLimits::default()
+            };
+            let verdict = match outcome {
+                Outcome::Retry { reason, .. } => {
                     retries += 1;
-                    let longest = info.max_retry_delay(pace, backoff, ended - began).unwrap_or(Duration::MAX);
-                    let drawn = backoff.wait(retries, jitter.next_f64()).min(longest);
-                    let wait = in_time(drawn).max(info.min_retry_delay(pace, backoff.cap));
-                    wait.min(channel.borrow().outages.max_backoff(mail, ended))
+                    Verdict::Retry { reason, wait: backoff.wait(retries, jitter.next_f64()), owner_waits: None }
                 }
+                Outcome::Deferred { reason, wait } => Verdict::Defer { reason, wait },
+                _ => Verdict::Succeeded,
+            };
+            wait = match limits.apply(verdict) {
+                Verdict::Defer { wait, .. } => wait,
+                Verdict::Retry { wait, .. } => wait.min(channel.borrow().outages.max_backoff(mail, ended)),
                 _ => Duration::ZERO,
             };
             let made_due = channel.borrow_mut().outages.schedule_retry(mail, &trace, wait);

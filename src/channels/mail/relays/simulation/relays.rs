@@ -226,7 +226,12 @@ impl SimulatedRelays {
                 stream.read_line(&mut line).await.ok().filter(|bytes| *bytes > 0)?;
                 let reply = match line.get(..4) {
                     _ if is_in_message && line == ".\r\n" => break SessionStep::EndOfData,
-                    _ if is_in_message => continue,
+                    _ if is_in_message => {
+                        if line.starts_with("To:") && !line.contains(&format!("to-{}@", mail?)) {
+                            self.observed.borrow_mut()[mail?].abuse = Some("a recipient gets another mail's content");
+                        }
+                        continue;
+                    }
                     Some("AUTH") => break SessionStep::Login,
                     Some("MAIL") => {
                         (mail, reached) = (line.split(['-', '@']).nth(1)?.parse().ok(), SessionStep::Login);

@@ -94,6 +94,18 @@ fn ten_a_second(seed: u64, reply: &'static str) -> World {
     world
 }
 
+/// Four connections for each replica stay below the relay's rate, and borrowed ones exceed it. The relay's words for that
+/// are permanent and unknown.
+pub(super) fn rate_above_four_connections(seed: u64, replicas: usize) -> World {
+    let delay = RelayAction::AcceptAfter(Duration::from_millis(550));
+    let mut world = World::empty(seed)
+        .with_outage(3 * 24 * 60, SessionStep::EndOfData, delay)
+        .with_newsletter(600 * replicas)
+        .with_resets(24, 10..70);
+    world.relays[0].rate = Some((9.0 * replicas as f64, SessionStep::Rcpt, "550 5.7.1 You are sending too fast"));
+    world
+}
+
 pub(super) fn thirty_a_minute(seed: u64, reply: &'static str) -> World {
     let quota =
         PeriodQuota { max_messages: 30, period: MINUTE, passed: Duration::ZERO, step: SessionStep::Mail, reply };
@@ -211,6 +223,8 @@ fn limit_rows() -> Vec<ScorecardRow> {
     vec![
         score_row("10 a second, known words", 0..3, |seed| ten_a_second(seed, "454 Maximum sending rate exceeded")),
         score_row("10 a second, unknown words", 0..3, |seed| ten_a_second(seed, UNKNOWN_LIMIT_REPLY)),
+        score_row("9 a second, then 550; one replica", 0..1, |seed| rate_above_four_connections(seed, 1)),
+        score_row("18 a second, then 550; two replicas", 1..2, |seed| rate_above_four_connections(seed, 2)),
         score_row("30 a minute, known words", 0..3, |seed| thirty_a_minute(seed, KNOWN_LIMIT_REPLIES[0])),
         score_row("30 a minute, unknown words", 0..3, |seed| thirty_a_minute(seed, UNKNOWN_LIMIT_REPLY)),
         score_row("daily quota, known words", 0..3, |seed| daily_quota(seed, KNOWN_LIMIT_REPLIES[1])),

@@ -5,7 +5,6 @@ import crypto from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { after, mock, test } from "node:test";
-import { gunzipSync } from "node:zlib";
 import { Client, Pool, type PoolClient } from "pg";
 import postgres from "postgres";
 import { type Connection, type Mail, Recorder, SealKey } from "postrider";
@@ -124,7 +123,7 @@ test("every call takes the values of JavaScript on raw queries like Prisma's", (
 
 test("a kept plan passes the same arguments as the whole statement, also an explicit null", () =>
   rolledBack(async (client) => {
-    const own = recorder.on(client);
+    let own = recorder.on(client);
     const to = "ada@club.test";
     const clear = { subject: "s", text: "t", html: "h", sender: "a@b.test", maxAge: 1, seal: false };
     const sealed = { mime: MIME, sender: "a@b.test", maxAge: 1, account: 2, reference: "r" };
@@ -156,13 +155,24 @@ test("a kept plan passes the same arguments as the whole statement, also an expl
         () => assert.fail("the call was not refused"),
         ({ message, hint }: { message: string; hint: string }) => ({ message, hint }),
       );
-    const echoes = (each: (() => Promise<unknown>)[]) => Promise.all(each.map(echo));
+    const echoes = async (each: (() => Promise<unknown>)[]) => {
+      const echoed = [];
+      for (const call of each) {
+        echoed.push(await echo(call));
+      }
+      return echoed;
+    };
 
     await client.query(readFileSync(process.env.TEST_ECHO as string, "utf8"));
     const kept = await echoes(calls);
     const nulls = await echoes(withNull);
-    await client.query("drop function postrider.call_with_texts");
 
+    // A pool gets the whole statement. This one stays inside the test's transaction.
+    const query = async (statement: string, parameters: unknown[]) => {
+      await client.query("savepoint call");
+      return client.query(statement, parameters).finally(() => client.query("rollback to call"));
+    };
+    own = recorder.on({ totalCount: 1, connect: null, query } as Connection);
     const whole = await echoes(calls);
     assert.deepEqual(new Set(whole.map(({ hint }) => hint)), new Set(["f"]));
     assert.deepEqual(
@@ -172,18 +182,15 @@ test("a kept plan passes the same arguments as the whole statement, also an expl
     assert.deepEqual(nulls, await echoes(withNull));
   }));
 
-test("the common calls work before the database is migrated", () =>
+test("a schema that is too old or missing asks for a migration", () =>
   rolledBack(async (client) => {
-    await client.query("drop schema postrider, postrider_identity cascade");
-    await client.query(gunzipSync(readFileSync(process.env.TEST_OLD_SCHEMA as string)).toString());
-    const own = recorder.on(client);
+    const send = () => recorder.on(client).sendMail({ to: "ada@club.test", subject: "a", text: "b" });
+    const message = /too old.*`postrider migrate`/;
 
-    await assert.rejects(own.sendMail({ to: "eve", mime: MIME }), { code: "22023" });
-    const ids = await own.sendMail({ to: "ada@club.test", subject: "a", text: "b", maxAge: 300 });
-    ids.push(await own.logOutClient({ client: "own", uri: "https://127.0.0.1:9/", subject: 7 }));
-    assert.deepEqual((await own.results(ids)).map(({ channel }) => channel).sort(), ["backchannel_logout", "email"]);
-    assert.equal(await own.sendWebhook({ owner: "nobody", type: "a.b", data: {} }), 0);
-    assert.equal(await own.logOut({ subject: 7, client: "nobody" }), 0);
+    await client.query("drop function postrider.call_with_texts");
+    await assert.rejects(send(), { code: "42883", message, detail: /call_with_texts/ });
+    await client.query("drop schema postrider, postrider_identity cascade");
+    await assert.rejects(send(), { code: "3F000", message });
   }));
 
 test("a mistake records nothing and says what to do", async () => {

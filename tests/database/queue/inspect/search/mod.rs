@@ -6,8 +6,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
+use postrider::internal::inspect::Log;
 use postrider::internal::search::{Criteria, Criterion};
-use postrider::queue::{self, Cursor, Filter, Log, Period};
+use postrider::queue::{self, Cursor, Filter, Period};
 use postrider_actors::Status;
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
 use support::program::TIMEOUT;
@@ -236,7 +237,7 @@ async fn a_page_whose_deliveries_all_change_while_it_is_read_does_not_end_the_li
 }
 
 #[tokio::test]
-async fn the_cursors_of_earlier_releases_lead_through_all_deliveries() {
+async fn cursors_lead_through_all_deliveries() {
     let (database, mut connection) = filled().await;
     let seldom = Filter { subject: Some("seldom".into()), ..Filter::default() };
     let first = queue::page(&mut connection, &seldom, None, 50).await.unwrap();

@@ -2,6 +2,7 @@
 
 use postrider::channels::mail::Mail;
 use postrider::channels::mail::content::Content;
+use postrider::send::Outbox;
 use proptest::prelude::any;
 use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, PgConnection};
@@ -104,7 +105,8 @@ async fn all_fields_that_the_call_accepts_are_rendered() {
         }
         let Some(members) = disturbed.as_object() else { continue };
         let mail = Mail::template(*template, members.clone()).to("a@rcpt.example");
-        let sent = mail.in_language(if rng.percent_chance(50) { "de" } else { "en" }).send(connection).await;
+        let sent =
+            Outbox::new().send(connection, mail.in_language(if rng.percent_chance(50) { "de" } else { "en" })).await;
         *(if sent.is_ok() { &mut accepted } else { &mut refused }) += 1;
         let of_shape = verdict(connection, template, &blanked(&disturbed)).await;
         assert_eq!(of_shape, verdict(connection, template, &disturbed).await, "no value counts: {disturbed}");

@@ -2,9 +2,9 @@
 
 use mail_parser::{MessageParser, MimeHeaders};
 use postrider::channels::mail::{Attachment, Mail};
-use postrider::channels::{Withheld, about};
-use postrider::internal::search::{Criteria, Criterion, PlanRequest};
-use postrider::queue::{self, BulkAction, Operator, PgQueue};
+use postrider::internal::{Withheld, about};
+use postrider::queue::{self, Operator, PgQueue};
+use postrider::send::Outbox;
 use postrider_actors::{Queue, Retention};
 use serde_json::json;
 
@@ -60,7 +60,7 @@ async fn a_large_sealed_file_is_stored_once_and_erased_after_its_last_recipient(
     post.mailbox.refuse("bob@rcpt.example", 550);
     let mail = Mail::new("Export", "Your data.").to("ada@rcpt.example").to("bob@rcpt.example");
     let mail = mail.with_attachment(Attachment::new("data.zip", "application/zip", &content)).sealed(&key);
-    let ids = mail.send(&mut post.database.connect().await).await.unwrap();
+    let ids = Outbox::new().send(&mut post.database.connect().await, mail).await.unwrap();
     let received = post.arrived("ada@rcpt.example").await;
     assert!(MessageParser::default().parse(&received.bytes).unwrap().attachment(0).unwrap().contents() == content);
     post.becomes(ids[0], "succeeded").await;
@@ -84,8 +84,8 @@ async fn a_large_finished_message_or_text_arrives_as_it_was() {
     mime.insert_str(mime.len() - 2, &"x".repeat((1 << 20) - 1 - mime.len()));
     let long = "Grüße\n".repeat(50_000);
     let mut transaction = post.database.pool().begin().await.unwrap();
-    Mail::mime(mime.clone()).to("ada@rcpt.example").send(&mut transaction).await.unwrap();
-    Mail::new("s", &long).to("bob@rcpt.example").send(&mut transaction).await.unwrap();
+    Outbox::new().send(&mut transaction, Mail::mime(mime.clone()).to("ada@rcpt.example")).await.unwrap();
+    Outbox::new().send(&mut transaction, Mail::new("s", &long).to("bob@rcpt.example")).await.unwrap();
     assert_eq!(support::sql::scalar::<String>(&mut transaction, BODIES).await, "2");
     transaction.commit().await.unwrap();
     assert!(post.arrived("ada@rcpt.example").await.text().ends_with(&mime));
@@ -106,7 +106,7 @@ async fn a_finished_message_takes_no_more_room_than_its_html_and_is_shown_as_any
         (Mail::mime(mime.clone()), Withheld::Secret),
         (Mail::mime(mime.clone()).sealed(&key), Withheld::Sealed),
     ] {
-        let id = mail.to("ada@rcpt.example").send(connection).await.unwrap()[0];
+        let id = Outbox::new().send(connection, mail.to("ada@rcpt.example")).await.unwrap()[0];
         let stored = "select pg_column_size(d.payload) + coalesce(pg_column_size(b.content), 0)
                         from postrider.deliveries d left join postrider.bodies b on b.id = d.event_id where d.id = $1";
         bytes.push(sqlx::query_scalar::<_, i32>(stored).bind(id.as_uuid()).fetch_one(&mut *connection).await.unwrap());
@@ -119,7 +119,10 @@ async fn a_finished_message_takes_no_more_room_than_its_html_and_is_shown_as_any
     }
     assert!(bytes[1] < bytes[0] + 300 && bytes[2] < mime.len() as i32 + 400, "{bytes:?}");
 
-    Mail::mime("Message-ID: <8@id.example>\n\nShort").to("ada@rcpt.example").send(connection).await.unwrap();
+    Outbox::new()
+        .send(connection, Mail::mime("Message-ID: <8@id.example>\n\nShort").to("ada@rcpt.example"))
+        .await
+        .unwrap();
     let noted = "select string_agg(metadata ->> 'message_id', ' ' order by id) from postrider.deliveries";
     assert_eq!(database.scalar::<String>(noted).await, "7@id.example 8@id.example");
 }
@@ -131,7 +134,7 @@ async fn a_compressed_body_of_several_parts_is_unpacked_once() {
     // Bob's cancelled mail keeps the body from being erased.
     let mut transaction = post.database.pool().begin().await.unwrap();
     let mail = Mail::mime(format!("Subject: s\r\n\r\n{lines}")).to("ada@rcpt.example").to("bob@rcpt.example");
-    let ids = mail.send(&mut transaction).await.unwrap();
+    let ids = Outbox::new().send(&mut transaction, mail).await.unwrap();
     queue::cancel(&mut transaction, ids[1], &Operator::new("kim").unwrap()).await.unwrap();
     transaction.commit().await.unwrap();
     assert!(post.arrived("ada@rcpt.example").await.text().ends_with(&lines));
@@ -173,32 +176,13 @@ async fn large_mail_leaves_a_slot_to_a_reset() {
 }
 
 #[tokio::test]
-async fn cancelling_a_newsletter_leaves_out_the_large_mail_of_an_earlier_release() {
-    let database = support::database().await;
-    let connection = &mut database.connect().await;
-    database.scalar::<String>(&large("'{ada@rcpt.example}', reference => 'invoice 7'")).await;
-    let invoice =
-        database.scalar::<String>("update postrider.deliveries set channel = 'announcement' returning id::text").await;
-    database.scalar::<String>(&large("'{bob@rcpt.example}', bulk => true")).await;
-    Mail::new("News", "Text").to("eve@rcpt.example").bulk().send(connection).await.unwrap();
-
-    let all = Criteria::default().with([(Criterion::Channel, Some("announcement"))]);
-    let planning = PlanRequest { action: BulkAction::Cancel, include: &[], time_budget: TIMEOUT };
-    let plan = planning.plan_matches(connection, &all).await.unwrap();
-    assert!(plan.ids.len() == 2 && plan.ids.iter().all(|id| id.to_string() != invoice), "{plan:?}");
-    assert!(plan.left_out[0].to_string().starts_with("Large mails: 1."));
-    let plan = planning.plan_matches(connection, &all.with([(Criterion::Reference, Some("invoice 7"))])).await.unwrap();
-    assert_eq!((plan.ids[0].to_string(), plan.left_out), (invoice, Vec::new()));
-}
-
-#[tokio::test]
 async fn a_body_lasts_as_long_as_one_of_its_deliveries() {
     let database = support::granted_database().await;
     let (connection, queue) = (&mut database.connect().await, PgQueue::new(database.pool().clone()));
     let mail = Mail::new("s", "t").with_attachment(Attachment::new("a", "a/b", "c")).deduplicated_by("key");
     let both = mail.clone().to("ada@rcpt.example").to("bob@rcpt.example");
-    both.clone().send(connection).await.unwrap();
-    both.send(connection).await.unwrap();
+    Outbox::new().send(connection, both.clone()).await.unwrap();
+    Outbox::new().send(connection, both).await.unwrap();
     assert_eq!(database.scalar::<String>(BODIES).await, "1", "the second mail is a duplicate for both");
     // An erasure spares urgent mail that waits.
     database.execute("update postrider.deliveries set status = 'cancelled'").await;
@@ -211,7 +195,7 @@ async fn a_body_lasts_as_long_as_one_of_its_deliveries() {
         assert_eq!(database.scalar::<String>(BODIES).await, left);
     }
 
-    mail.to("eve@rcpt.example").send(connection).await.unwrap();
+    Outbox::new().send(connection, mail.to("eve@rcpt.example")).await.unwrap();
     database
         .scalar::<String>(
             "update postrider.deliveries set status = 'succeeded', status_since = '2020-01-01' returning status",
@@ -243,7 +227,10 @@ async fn sql_and_a_seal_refuse_the_same_attachments() {
         let mail = Mail::new("s", "t")
             .to("a@b.example")
             .with_attachment(serde_json::from_str(&format!("{{{json}}}")).unwrap());
-        let sent = [mail.clone().send(connection).await.is_ok(), mail.sealed(&key).send(connection).await.is_ok()];
+        let sent = [
+            Outbox::new().send(connection, mail.clone()).await.is_ok(),
+            Outbox::new().send(connection, mail.sealed(&key)).await.is_ok(),
+        ];
         assert_eq!(sent, [is_allowed; 2], "{json}");
     }
     for (content, words) in [

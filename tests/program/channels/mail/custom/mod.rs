@@ -8,10 +8,11 @@ use std::time::Duration;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use mail_parser::MessageParser;
-use postrider::channels::mail::links::LinkKey;
 use postrider::channels::mail::{Mail, SealKey};
+use postrider::keys::link_key::LinkKey;
 use postrider::local::mailbox::{Mailbox, Received};
 use postrider::queue::PgQueue;
+use postrider::send::Outbox;
 use postrider_actors::{DeliveryId, Queue, Retention};
 use serde_json::json;
 use sqlx::postgres::PgDatabaseError;
@@ -57,7 +58,7 @@ impl Post {
     }
 
     pub async fn send(&self, mail: Mail<'_>) -> DeliveryId {
-        mail.send(&mut self.database.pool().acquire().await.unwrap()).await.unwrap()[0]
+        Outbox::new().send(&mut self.database.pool().acquire().await.unwrap(), mail).await.unwrap()[0]
     }
 
     pub async fn arrived(&self, address: &str) -> Received {
@@ -116,9 +117,9 @@ async fn a_relay_and_a_sender_are_enough_to_send_any_mail_for_each_tenant() {
     let mail = Mail::new("Grüße =?x?= <b>", "One\n.\nTwo").to("Ada <ada@rcpt.example>").to("bob@rcpt.example");
     let mail = mail.with_html("<p>Eins</p>").with_sender("Shop <post@shop.example>").about("user-7");
     let mail = mail.with_reply_to("help@else.example").with_header("X-Note", "Zoë").deduplicated_by("welcome");
-    let ids = mail.clone().send(&mut transaction).await.unwrap();
+    let ids = Outbox::new().send(&mut transaction, mail.clone()).await.unwrap();
     assert!(ids.len() == 2 && ids[0] != ids[1], "each recipient has a delivery, whatever the dedup key");
-    assert_eq!(mail.send(&mut transaction).await.unwrap(), ids);
+    assert_eq!(Outbox::new().send(&mut transaction, mail).await.unwrap(), ids);
     transaction.commit().await.unwrap();
     let (ada, bob) = (post.arrived("ada@rcpt.example").await, post.arrived("bob@rcpt.example").await);
     assert_eq!(read(&ada), ["Grüße =?x?= <b>", "One\n.\nTwo", "<p>Eins</p>"]);
@@ -141,7 +142,7 @@ async fn a_relay_and_a_sender_are_enough_to_send_any_mail_for_each_tenant() {
     let body = format!("\nBcc: is only text here\nHello\n{}", "0123456789abcdef\n".repeat(10_000));
     let mail = Mail::mime(format!("bCC: hidden@rcpt.example,\n\tmore@rcpt.example\n{head}{body}"));
     let mut transaction = connection.begin().await.unwrap();
-    let id = mail.to("hidden@rcpt.example").send(&mut transaction).await.unwrap()[0];
+    let id = Outbox::new().send(&mut transaction, mail.to("hidden@rcpt.example")).await.unwrap()[0];
     // The success erases the body, which the repeat below needs.
     sqlx::raw_sql("create temporary table body as table postrider.bodies").execute(&mut *transaction).await.unwrap();
     transaction.commit().await.unwrap();
@@ -251,7 +252,7 @@ async fn a_mail_that_cannot_be_made_names_its_cause() {
         (mime(&format!("Subject: a\n\n{long}")), "succeeded"),
     ] {
         let mut transaction = post.database.pool().begin().await.unwrap();
-        let id = Mail::new("s", "t").to("ada@rcpt.example").send(&mut transaction).await.unwrap()[0];
+        let id = Outbox::new().send(&mut transaction, Mail::new("s", "t").to("ada@rcpt.example")).await.unwrap()[0];
         let update = "update postrider.deliveries
                          set payload = jsonb_set(payload, '{message}', (payload -> 'message') || $2) where id = $1";
         sqlx::query(update).bind(id.as_uuid()).bind(change).execute(&mut *transaction).await.unwrap();
@@ -267,7 +268,7 @@ async fn a_sealed_body_is_erased_when_it_can_no_longer_be_sent() {
     let (connection, url) = (&mut database.connect().await, database.url());
     let mail = ["sent", "cancelled", "expired", "refused", "old", "waits"].into_iter();
     let mail = mail.fold(Mail::new("s", "t"), |mail, name| mail.to(format!("{name}@rcpt.example")));
-    let ids = mail.with_max_age(Duration::from_secs(3600)).sealed(&key).send(connection).await.unwrap();
+    let ids = Outbox::new().send(connection, mail.with_max_age(Duration::from_secs(3600)).sealed(&key)).await.unwrap();
     let ids: Vec<String> = ids.iter().map(DeliveryId::to_string).collect();
     let kept = "select string_agg(split_part(payload #>> '{message,address}', '@', 1), ' ' order by payload #>> '{message,address}')
                   from postrider.deliveries where payload -> 'message' ?| '{sealed,recipients}'";
@@ -336,7 +337,10 @@ async fn bad_arguments_are_refused_at_the_call_with_a_hint() {
         ("x-twice", "b", false),
     ] {
         let mail = Mail::new("s", "t").to("a@b.example").with_header("X-Twice", "a").with_header(name, value);
-        let sent = [mail.clone().send(connection).await.is_ok(), mail.sealed(&key).send(connection).await.is_ok()];
+        let sent = [
+            Outbox::new().send(connection, mail.clone()).await.is_ok(),
+            Outbox::new().send(connection, mail.sealed(&key)).await.is_ok(),
+        ];
         assert_eq!(sent, [is_allowed; 2], "{name}: {value}");
     }
 }

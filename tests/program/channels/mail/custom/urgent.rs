@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use postrider::channels::mail::Mail;
 use postrider::queue::{self, Operator};
+use postrider::send::Outbox;
 use sqlx::{AssertSqlSafe, Connection, Row};
 
 use crate::channels::mail::custom::{Post, read, refusal, seal_key};
@@ -99,7 +100,7 @@ async fn each_person_gets_her_mails_in_order_after_a_hold() {
         for codes in [&["1"][..], &["2", "3"]] {
             for to in &people {
                 for code in codes {
-                    Mail::new(*code, "Text").to(to).send(connection).await.unwrap();
+                    Outbox::new().send(connection, Mail::new(*code, "Text").to(to)).await.unwrap();
                 }
             }
         }
@@ -159,7 +160,7 @@ async fn bulk_mail_has_a_channel_of_its_own_if_the_replicas_can_send_it_there() 
     let mut transaction = post.database.pool().begin().await.unwrap();
     let as_of_0_2 = "update postrider.replicas set channels = channels #- '{announcement,offers}'";
     sqlx::query(as_of_0_2).execute(&mut *transaction).await.unwrap();
-    mail.send(&mut transaction).await.unwrap();
+    Outbox::new().send(&mut transaction, mail).await.unwrap();
     transaction.commit().await.unwrap();
     assert_eq!(post.database.scalar::<String>(last).await, "email");
 }
@@ -170,7 +171,7 @@ async fn a_new_code_replaces_the_waiting_one_of_its_recipient() {
     let code = |code: &str, to: &str| Mail::new("Code", code).to(format!("{to}@rcpt.example")).replacing("sign-in");
     let connection = &mut database.connect().await;
     for mail in [code("1", "ada").sealed(&key), code("2", "bob"), code("3", "ada")] {
-        mail.send(connection).await.unwrap();
+        Outbox::new().send(connection, mail).await.unwrap();
     }
     let all = "select string_agg(concat_ws(' ', payload #>> '{message,text}', status, last_error, payload #>> '{message,sealed}'),
                                  ', ' order by id)
@@ -179,7 +180,7 @@ async fn a_new_code_replaces_the_waiting_one_of_its_recipient() {
 
     let at_once = (0..8).map(|_| {
         let (pool, mail) = (database.pool().clone(), code("4", "ada"));
-        tokio::spawn(async move { mail.send(&mut pool.acquire().await.unwrap()).await.unwrap() })
+        tokio::spawn(async move { Outbox::new().send(&mut pool.acquire().await.unwrap(), mail).await.unwrap() })
     });
     for host in at_once.collect::<Vec<_>>() {
         host.await.unwrap();
@@ -194,12 +195,12 @@ async fn replacing_does_not_fail_a_login_whose_snapshot_is_older_than_a_claim() 
     let database = support::granted_database().await;
     let (mail, connection) =
         (Mail::new("Code", "1").to("ada@rcpt.example").replacing("key"), &mut database.connect().await);
-    mail.clone().send(connection).await.unwrap();
+    Outbox::new().send(connection, mail.clone()).await.unwrap();
     let mut login = connection.begin().await.unwrap();
     let snapshot = "set transaction isolation level repeatable read; select from postrider.deliveries";
     sqlx::raw_sql(AssertSqlSafe(snapshot)).execute(&mut *login).await.unwrap();
     database.scalar::<String>("update postrider.deliveries set claim_token = id returning status").await;
-    mail.send(&mut login).await.unwrap();
+    Outbox::new().send(&mut login, mail).await.unwrap();
     login.commit().await.unwrap();
     assert_eq!(
         database.scalar::<String>("select count(*)::text from postrider.deliveries where status = 'pending'").await,

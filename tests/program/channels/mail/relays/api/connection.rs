@@ -47,7 +47,7 @@ pub(super) fn describe(outcome: Outcome) -> String {
         other => return format!("{other:?}"),
     };
     match reason {
-        Reason::Code(code) if code.get() > 0 => format!("{word} {reason} {}", code.get()),
+        Reason::Code(code) => format!("{word} {reason} {}", code.get()),
         _ => format!("{word} {reason}"),
     }
 }

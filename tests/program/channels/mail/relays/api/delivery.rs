@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use postrider::channels::Email;
 use postrider::channels::mail::content::{Letterhead, Renderer};
-use postrider::channels::mail::links::{LinkKey, LinkKeys, Links, Pages};
+use postrider::channels::mail::links::{LinkKeys, Links, Pages};
 use postrider::channels::mail::{Attachment, EmailAddress, Mail, Mailer};
 use postrider::host::testing::{Chaos, Moment};
 use postrider::identity::{ReferenceDirectory, add_address, create_account, request_verification};
+use postrider::keys::link_key::LinkKey;
 use postrider::local::mailbox::Mailbox;
 use postrider::queue::attempt_log;
 use postrider::{Channels, Recorder};

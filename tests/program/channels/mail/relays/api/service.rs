@@ -2,6 +2,7 @@
 
 use postrider::channels::mail::Mail;
 use postrider::local::ca::Ca;
+use postrider::send::Outbox;
 use postrider::{Postrider, Settings};
 use postrider_actors::DeliveryId;
 use tempfile::TempDir;
@@ -40,7 +41,7 @@ impl Service {
     }
 
     pub async fn send(&self, mail: Mail<'_>) -> DeliveryId {
-        mail.send(&mut self.database.pool().acquire().await.unwrap()).await.unwrap()[0]
+        Outbox::new().send(&mut self.database.pool().acquire().await.unwrap(), mail).await.unwrap()[0]
     }
 
     /// Records mails to `NAME1@rcpt.example` and so on, each by a call of its own.
