@@ -1,5 +1,5 @@
 // Compiles src into dist for `import`, and into dist/cjs for `require`. Run it after a change of src, and commit dist:
-// many installers run no script of a dependency. scripts/check-packages.sh fails if dist is stale.
+// many installers run no script of a dependency. scripts/check/packages.sh fails if dist is stale.
 //
 // Two copies in one application would each have their own classes, which breaks `instanceof`. So package.json gives
 // `require` the ES modules too wherever that works: "module-sync" in newer Node.js, and "module" in bundlers.

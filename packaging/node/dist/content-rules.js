@@ -25,7 +25,7 @@ export function checkParts(parts) {
     }
     checkAttachments(parts.attachments ?? []);
     // Unlike SQL, this accepts a malformed language, and fields or a language without a template. `serve` ignores them,
-    // so hosts of earlier releases send such mail.
+    // so such mail is sent.
     checkTemplate(template, fields ?? {});
 }
 function checkHeaders(headers) {

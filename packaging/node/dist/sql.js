@@ -1,6 +1,6 @@
 /** Builds the statements. Every argument travels as text and the result as JSON, because drivers differ in all else. */
 import { isPool, isUnproven, textFrom } from "./drivers.js";
-import { databaseError } from "./errors.js";
+import { databaseError, explainMissingSchema } from "./errors.js";
 /** The forms of `call_with_texts` for each function, with their arguments in order. The cheapest comes first. */
 const FORMS = {
     send_mail: {
@@ -67,7 +67,10 @@ export async function record(connection, call) {
     return run(connection, built, transaction);
 }
 /** Runs a call so that its error leaves the caller's transaction usable. */
-export async function run(connection, call, transaction) {
+export function run(connection, call, transaction) {
+    return runStatement(connection, call, transaction).catch(explainMissingSchema);
+}
+async function runStatement(connection, call, transaction) {
     const { statement, parameters, read = (value) => value } = call;
     // PostgreSQL would refuse it before `try_call` runs.
     if (parameters.some((parameter) => parameter?.includes("\0"))) {
@@ -96,14 +99,12 @@ function triedPlain({ statement, parameters }) {
     const inner = statement((index) => `$1[${index + 1}]`);
     return [`postrider.try_call($1::text, array[${array}]::text[])`, [inner, ...parameters]];
 }
-/** The schema of 0.10.0 lacks `call_with_texts`, so the database runs the whole statement there. */
-function triedKept({ statement, parameters }, { form, positions }) {
-    const whole = statement((index) => `$1[${positions[index]}]`);
-    const short = `select postrider.call_with_texts('${form}', $1)`;
-    const marks = new Map(positions.map((position, index) => [position, `$${index + 3}`]));
+/** The call of `try_call` with a statement that keeps its plan, and its values. */
+function triedKept({ parameters }, { form, positions }) {
+    const statement = `select postrider.call_with_texts('${form}', $1)`;
+    const marks = new Map(positions.map((position, index) => [position, `$${index + 2}`]));
     const array = Array.from({ length: Math.max(...positions) }, (_, index) => marks.get(index + 1) ?? "null");
-    const chosen = "case when pg_catalog.to_regproc('postrider.call_with_texts') is null then $1 else $2 end";
-    return [`postrider.try_call(${chosen}, array[${array.join(", ")}])`, [whole, short, ...parameters]];
+    return [`postrider.try_call($1, array[${array.join(", ")}])`, [statement, ...parameters]];
 }
 async function json(connection, value, parameters) {
     return JSON.parse(await textFrom(connection, `select coalesce((${value})::text, 'null') as result`, parameters));

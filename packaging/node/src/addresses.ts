@@ -2,6 +2,7 @@
 
 import { isIPv4, isIPv6 } from "node:net";
 
+const MAX_TYPED_BYTES = 8192;
 const BREAKS_A_LINE = /[\p{Cc}\u2028\u2029]/u;
 const WITH_NAME = /^(?:"(?:[^"\\]|\\.)*" *|[^@<>]*)<([^<>]*)>$/;
 const LOCAL_PART = /^(?:"(?:[^"<>\\]|\\[ -;=?-~])+"|\.*[^\][ "(),.:;<>@\\][^\][ "(),:;<>@\\]*)$/;
@@ -17,6 +18,7 @@ const INVISIBLE = /[\u00ad\u061c\u200b\u200e\u200f\u202a-\u202e\u2060\u2066-\u20
 
 /** The address in `ada@example.com` or `Ada <ada@example.com>`. Invisible characters are removed if possible. */
 export function addressIn(typed: string): string | undefined {
+  if (Buffer.byteLength(typed) > MAX_TYPED_BYTES) return undefined;
   return exactAddressIn(typed.replace(INVISIBLE, "")) ?? exactAddressIn(typed);
 }
 

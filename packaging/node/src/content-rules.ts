@@ -45,7 +45,7 @@ export function checkParts(parts: Parts): void {
   }
   checkAttachments(parts.attachments ?? []);
   // Unlike SQL, this accepts a malformed language, and fields or a language without a template. `serve` ignores them,
-  // so hosts of earlier releases send such mail.
+  // so such mail is sent.
   checkTemplate(template, fields ?? {});
 }
 

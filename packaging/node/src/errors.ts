@@ -16,3 +16,27 @@ export function refuse(message: string, hint: string, detail = ""): never {
 export function refuseSize(message: string, hint: string): never {
   throw databaseError("54000", `postrider: ${message}`, "", hint);
 }
+
+/** The SQLSTATEs `invalid_schema_name` and `undefined_function`. */
+const MISSING_CODES = ["3F000", "42883"];
+const NOT_MIGRATED =
+  "postrider: the database's schema is missing, or too old for this package: run `postrider migrate`";
+
+interface DriverError {
+  code?: string;
+  message?: string;
+  cause?: DriverError;
+  meta?: DriverError;
+}
+
+/** Throws the error again. One about a missing schema or function of Postrider then says what to do. */
+export function explainMissingSchema(error: DriverError | undefined): never {
+  // Drizzle has the server's error in `cause`, and Prisma in `meta`.
+  for (const { code = "", message = "" } of [error ?? {}, error?.cause ?? {}, error?.meta ?? {}]) {
+    // The server may translate its message, but not the names in it.
+    if (MISSING_CODES.includes(code) && message.includes("postrider")) {
+      throw databaseError(code, NOT_MIGRATED, message, "");
+    }
+  }
+  throw error;
+}

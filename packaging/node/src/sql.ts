@@ -1,7 +1,7 @@
 /** Builds the statements. Every argument travels as text and the result as JSON, because drivers differ in all else. */
 
 import { type Connection, isPool, isUnproven, textFrom } from "./drivers.js";
-import { databaseError } from "./errors.js";
+import { databaseError, explainMissingSchema } from "./errors.js";
 
 type Type = "text" | "boolean" | "text[]" | "uuid[]" | "jsonb" | "bytea" | "interval";
 
@@ -110,7 +110,11 @@ export async function record<T>(connection: Connection, call: Call<T> | Promise<
 }
 
 /** Runs a call so that its error leaves the caller's transaction usable. */
-export async function run<T>(connection: Connection, call: Call<T>, transaction?: string): Promise<T> {
+export function run<T>(connection: Connection, call: Call<T>, transaction?: string): Promise<T> {
+  return runStatement(connection, call, transaction).catch(explainMissingSchema);
+}
+
+async function runStatement<T>(connection: Connection, call: Call<T>, transaction?: string): Promise<T> {
   const { statement, parameters, read = (value: T): T => value } = call;
   // PostgreSQL would refuse it before `try_call` runs.
   if (parameters.some((parameter) => parameter?.includes("\0"))) {
@@ -142,15 +146,13 @@ function triedPlain({ statement, parameters }: Call<unknown>): [string, (string 
   return [`postrider.try_call($1::text, array[${array}]::text[])`, [inner, ...parameters]];
 }
 
-/** The schema of 0.10.0 lacks `call_with_texts`, so the database runs the whole statement there. */
-function triedKept({ statement, parameters }: Call<unknown>, { form, positions }: Kept): [string, (string | null)[]] {
-  const whole = statement((index) => `$1[${positions[index]}]`);
-  const short = `select postrider.call_with_texts('${form}', $1)`;
+/** The call of `try_call` with a statement that keeps its plan, and its values. */
+function triedKept({ parameters }: Call<unknown>, { form, positions }: Kept): [string, (string | null)[]] {
+  const statement = `select postrider.call_with_texts('${form}', $1)`;
 
-  const marks = new Map(positions.map((position, index) => [position, `$${index + 3}`]));
+  const marks = new Map(positions.map((position, index) => [position, `$${index + 2}`]));
   const array = Array.from({ length: Math.max(...positions) }, (_, index) => marks.get(index + 1) ?? "null");
-  const chosen = "case when pg_catalog.to_regproc('postrider.call_with_texts') is null then $1 else $2 end";
-  return [`postrider.try_call(${chosen}, array[${array.join(", ")}])`, [whole, short, ...parameters]];
+  return [`postrider.try_call($1, array[${array.join(", ")}])`, [statement, ...parameters]];
 }
 
 async function json<T>(connection: Connection, value: string, parameters: (string | null)[]): Promise<T> {

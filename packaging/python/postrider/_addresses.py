@@ -3,6 +3,7 @@
 import ipaddress
 import re
 
+MAX_TYPED_BYTES = 8192
 _BREAKS_A_LINE = re.compile("[\x00-\x1f\x7f-\x9f\u2028\u2029]")
 _NAMED = re.compile(r'(?:"(?:[^"\\]|\\.)*" *|[^@<>]*)<([^<>]*)>')
 _LOCAL_PART = re.compile(r'"(?:[^"<>\\]|\\[ -;=?-~])+"|[.]*[^][ "(),.:;<>@\\][^][ "(),:;<>@\\]*')
@@ -20,6 +21,8 @@ _INVISIBLE = re.compile("[\xad\u061c\u200b\u200e\u200f\u202a-\u202e\u2060\u2066-
 
 def address_in(text: str) -> str | None:
     """The address in `ada@example.com` or `Ada <ada@example.com>`. Invisible characters are removed if possible."""
+    if len(text[: MAX_TYPED_BYTES + 1].encode(errors="replace")) > MAX_TYPED_BYTES:
+        return None
     return _exact_address_in(_INVISIBLE.sub("", text)) or _exact_address_in(text)
 
 

@@ -38,7 +38,7 @@ def checked_parts(given: str, attachments: list[dict[str, str]]) -> dict[str, An
     _check_headers(parts.get("headers", {}))
     check_attachments(attachments)
     # Unlike SQL, this accepts a malformed language, and fields or a language without a template. `serve` ignores them,
-    # so hosts of earlier releases send such mail.
+    # so such mail is sent.
     check_template(parts.get("template"), parts.get("fields", {}))
     return parts | ({"attachments": attachments} if attachments else {})
 

@@ -7,7 +7,7 @@ from contextlib import contextmanager, nullcontext
 from importlib import import_module
 from typing import Any, Protocol, TypeVar
 
-from ._errors import DRIVERS, Refusal, as_driver_error, as_sqlalchemy_error
+from ._errors import DRIVERS, Refusal, as_driver_error, as_sqlalchemy_error, missing_schema_explained
 from ._sql import Call
 
 T = TypeVar("T")
@@ -82,8 +82,9 @@ def _on_cursor(connection: Any, call: Call[T]) -> T:
     if hasattr(cursor, "__aenter__") and not hasattr(cursor, "__enter__"):
         raise _unusable(connection, _ASYNCHRONOUS)
     try:
-        cursor.execute(*_for_cursor(call, cursor))
-        return call.result(_text_in(cursor.fetchone()))
+        with missing_schema_explained():
+            cursor.execute(*_for_cursor(call, cursor))
+            return call.result(_text_in(cursor.fetchone()))
     except Refusal as refusal:
         error = as_driver_error(refusal, _driver_of(cursor))
     finally:
@@ -111,8 +112,9 @@ async def run_async(call: Call[T], connection: Any) -> T:
         raise _unusable(connection, _BLOCKING)
     async with opened as cursor:
         try:
-            await cursor.execute(*_for_cursor(call, cursor))
-            return call.result(_text_in(await cursor.fetchone()))
+            with missing_schema_explained():
+                await cursor.execute(*_for_cursor(call, cursor))
+                return call.result(_text_in(await cursor.fetchone()))
         except Refusal as refusal:
             raise as_driver_error(refusal, _driver_of(cursor)) from None
 
@@ -124,7 +126,8 @@ def _on_sqlalchemy(connection: Any, call: Call[T]) -> T:
     try:
         statement, values = call.sent(":p{}", tried=dialect.driver in DRIVERS)
         named = {f"p{number}": value for number, value in enumerate(values, start=1)}
-        return call.result(connection.execute(import_module("sqlalchemy").text(statement), named).scalar_one())
+        with missing_schema_explained():
+            return call.result(connection.execute(import_module("sqlalchemy").text(statement), named).scalar_one())
     except Refusal as refusal:
         raise as_sqlalchemy_error(refusal, dialect) from None
 
@@ -132,7 +135,8 @@ def _on_sqlalchemy(connection: Any, call: Call[T]) -> T:
 async def _on_asyncpg(connection: Any, call: Call[T]) -> T:
     try:
         statement, values = call.sent("${}", tried=True)
-        return call.result(await connection.fetchval(statement, *values))
+        with missing_schema_explained():
+            return call.result(await connection.fetchval(statement, *values))
     except Refusal as refusal:
         raise as_driver_error(refusal, "asyncpg") from None
 

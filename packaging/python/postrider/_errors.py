@@ -1,5 +1,7 @@
 """Turns a refusal into the error that the driver would have raised for it."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from importlib import import_module
 from types import SimpleNamespace
@@ -8,6 +10,9 @@ from typing import Any
 # The drivers whose errors can be rebuilt.
 DRIVERS = ("psycopg", "psycopg2", "asyncpg")
 ONE_ADDRESS = "Pass one address, as ada@example.com or Ada <ada@example.com>. Quote a name that contains @."
+# The SQLSTATEs `invalid_schema_name` and `undefined_function`.
+_MISSING_CODES = ("3F000", "42883")
+_NOT_MIGRATED = "postrider: the database's schema is missing, or too old for this package: run `postrider migrate`"
 
 
 @dataclass
@@ -30,6 +35,31 @@ def invalid(message: str, hint: str, detail: str = "") -> Refusal:
 
 def too_large(message: str, hint: str) -> Refusal:
     return Refusal("54000", f"postrider: {message}", "", hint)
+
+
+@contextmanager
+def missing_schema_explained() -> Iterator[None]:
+    """Turns the server's error about a missing schema or function of Postrider into a refusal that says what to do."""
+    try:
+        yield
+    except Refusal as refusal:
+        if _is_about_missing_schema(refusal.code, refusal.message):
+            raise Refusal(refusal.code, _NOT_MIGRATED, refusal.message) from None
+        raise
+    except Exception as error:
+        # SQLAlchemy and Django wrap the driver's error.
+        original = getattr(error, "orig", None) or error.__cause__ or error
+        code = getattr(original, "sqlstate", None) or getattr(original, "pgcode", "")
+        # The later lines can quote the statement with its values.
+        message = str(original).partition("\n")[0]
+        if _is_about_missing_schema(code, message):
+            raise Refusal(code, _NOT_MIGRATED, message) from None
+        raise
+
+
+def _is_about_missing_schema(code: str, message: str) -> bool:
+    # The server may translate its message, but not the names in it.
+    return code in _MISSING_CODES and "postrider" in message
 
 
 def as_driver_error(refusal: Refusal, driver: str | None) -> Exception:

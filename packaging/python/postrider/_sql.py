@@ -37,17 +37,13 @@ class Kept:
     # The parameters' positions in the form, counted from 1. There is at least one, and they ascend with gaps.
     positions: list[int]
 
-    def sent(self, statement: str, parameters: list[str | None], placeholder: str) -> tuple[str, list[str | None]]:
-        """The schema of 0.10.0 lacks `call_with_texts`, so the database runs the whole `statement` there."""
-        whole = statement % tuple(f"$1[{position}]" for position in self.positions)
-        short = f"select postrider.call_with_texts('{self.form}', $1)"
-        values = [whole, short, *parameters]
+    def sent(self, parameters: list[str | None], placeholder: str) -> tuple[str, list[str | None]]:
+        values = [f"select postrider.call_with_texts('{self.form}', $1)", *parameters]
 
-        old, new, *marks = (placeholder.format(index + 1) for index in range(len(values)))
+        statement, *marks = (placeholder.format(index + 1) for index in range(len(values)))
         mark_at = dict(zip(self.positions, marks, strict=True))
         array = ", ".join(mark_at.get(index + 1, "null") for index in range(self.positions[-1]))
-        chosen = f"case when pg_catalog.to_regproc('postrider.call_with_texts') is null then {old} else {new} end"
-        return f"select postrider.try_call({chosen}, array[{array}])::text as result", values
+        return f"select postrider.try_call({statement}, array[{array}])::text as result", values
 
 
 @dataclass(frozen=True)
@@ -70,7 +66,7 @@ class Call(Generic[T]):
         if self.refusal is not None:
             raise self.refusal
         if tried and self.kept is not None:
-            return self.kept.sent(self.statement, self.parameters, placeholder)
+            return self.kept.sent(self.parameters, placeholder)
 
         count = len(self.parameters)
         # Not `::text`, because SQLAlchemy overlooks a parameter before a colon.

@@ -5,6 +5,7 @@ exports.addressIn = addressIn;
 exports.isMailbox = isMailbox;
 exports.isLine = isLine;
 const node_net_1 = require("node:net");
+const MAX_TYPED_BYTES = 8192;
 const BREAKS_A_LINE = /[\p{Cc}\u2028\u2029]/u;
 const WITH_NAME = /^(?:"(?:[^"\\]|\\.)*" *|[^@<>]*)<([^<>]*)>$/;
 const LOCAL_PART = /^(?:"(?:[^"<>\\]|\\[ -;=?-~])+"|\.*[^\][ "(),.:;<>@\\][^\][ "(),:;<>@\\]*)$/;
@@ -18,6 +19,8 @@ const IN_NO_DOMAIN = /[^.]{64}|[\u200e\u200f\u202a-\u202e\u2066-\u2069\ue000-\uf
 const INVISIBLE = /[\u00ad\u061c\u200b\u200e\u200f\u202a-\u202e\u2060\u2066-\u2069\ufeff]/g;
 /** The address in `ada@example.com` or `Ada <ada@example.com>`. Invisible characters are removed if possible. */
 function addressIn(typed) {
+    if (Buffer.byteLength(typed) > MAX_TYPED_BYTES)
+        return undefined;
     return exactAddressIn(typed.replace(INVISIBLE, "")) ?? exactAddressIn(typed);
 }
 function exactAddressIn(typed) {

@@ -28,7 +28,7 @@ function checkParts(parts) {
     }
     (0, attachments_js_1.checkAttachments)(parts.attachments ?? []);
     // Unlike SQL, this accepts a malformed language, and fields or a language without a template. `serve` ignores them,
-    // so hosts of earlier releases send such mail.
+    // so such mail is sent.
     (0, templates_js_1.checkTemplate)(template, fields ?? {});
 }
 function checkHeaders(headers) {

@@ -5,6 +5,7 @@ exports.ONE_ADDRESS = void 0;
 exports.databaseError = databaseError;
 exports.refuse = refuse;
 exports.refuseSize = refuseSize;
+exports.explainMissingSchema = explainMissingSchema;
 exports.ONE_ADDRESS = "Pass one address, as ada@example.com or Ada <ada@example.com>. Quote a name that contains @.";
 /** An error with the fields that those of pg and postgres.js have. */
 function databaseError(code, message, detail, hint) {
@@ -16,4 +17,18 @@ function refuse(message, hint, detail = "") {
 }
 function refuseSize(message, hint) {
     throw databaseError("54000", `postrider: ${message}`, "", hint);
+}
+/** The SQLSTATEs `invalid_schema_name` and `undefined_function`. */
+const MISSING_CODES = ["3F000", "42883"];
+const NOT_MIGRATED = "postrider: the database's schema is missing, or too old for this package: run `postrider migrate`";
+/** Throws the error again. One about a missing schema or function of Postrider then says what to do. */
+function explainMissingSchema(error) {
+    // Drizzle has the server's error in `cause`, and Prisma in `meta`.
+    for (const { code = "", message = "" } of [error ?? {}, error?.cause ?? {}, error?.meta ?? {}]) {
+        // The server may translate its message, but not the names in it.
+        if (MISSING_CODES.includes(code) && message.includes("postrider")) {
+            throw databaseError(code, NOT_MIGRATED, message, "");
+        }
+    }
+    throw error;
 }

@@ -11,7 +11,7 @@ from typing import Any
 from django.conf import global_settings
 from django.core.mail import EmailMessage
 
-from .._addresses import address_in
+from .._addresses import MAX_TYPED_BYTES, address_in
 
 # No relay sends for localhost. A project that has kept these has chosen no sender, so `--mail-from` applies.
 _PLACEHOLDERS = (global_settings.DEFAULT_FROM_EMAIL, global_settings.SERVER_EMAIL)
@@ -42,7 +42,7 @@ def mime_of(message: EmailMessage) -> Message:
 def _without_comments(address: object) -> str:
     """`Ada <ada@example.com>` for `ada@example.com (Ada)`."""
     text = str(address)
-    if address_in(text) or "(" not in text or "\r" in text or "\n" in text:
+    if len(text) > MAX_TYPED_BYTES or address_in(text) or "(" not in text or "\r" in text or "\n" in text:
         return text
     try:
         header: Any = email.policy.default.header_factory("To", text)

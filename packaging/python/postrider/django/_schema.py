@@ -63,7 +63,7 @@ class UpdateSchema(Operation):
     def database_backwards(
         self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: ProjectState, to_state: ProjectState
     ) -> None:
-        """The schema stays, because deliveries may wait in it and older releases work with it."""
+        """The schema stays, because deliveries may wait in it and the previous release works with it."""
 
     def describe(self) -> str:
         return "Create or update Postrider's schemas"

@@ -50,7 +50,7 @@ def seal_key() -> SealKey | None:
 def _own_setting() -> Any:
     """The setting POSTRIDER_SEAL_KEY, or `None` if the variable applies."""
     key = getattr(settings, "POSTRIDER_SEAL_KEY", None)
-    # Projects copy the variable into the setting, because `dev` printed a path there in earlier releases.
+    # A setting is read as a path. One that copies the variable may hold the key itself, so the variable applies then.
     return None if key == os.environ.get("POSTRIDER_SEAL_KEY") else key
 
 

@@ -3,7 +3,7 @@
 -- A statement of its own, because statement_timeout is read when a statement begins.
 do $postrider$
 declare
-    wanted constant jsonb := $text$ {"check_function_bodies":"on","default_transaction_isolation":"read committed","default_transaction_read_only":"off","idle_in_transaction_session_timeout":"0","idle_session_timeout":"0","lock_timeout":"5s","search_path":"pg_catalog","standard_conforming_strings":"on","statement_timeout":"0","transaction_timeout":"0"}$text$;
+    wanted constant jsonb := $text$ {"check_function_bodies":"on","client_min_messages":"warning","default_transaction_isolation":"read committed","default_transaction_read_only":"off","idle_in_transaction_session_timeout":"0","idle_session_timeout":"0","lock_timeout":"5s","search_path":"pg_catalog","standard_conforming_strings":"on","statement_timeout":"0","transaction_timeout":"0"}$text$;
     before jsonb := (select pg_catalog.jsonb_strip_nulls(pg_catalog.jsonb_object_agg(w.key, pg_catalog.current_setting(w.key, true)))
                        from pg_catalog.jsonb_each_text(wanted) w);
 begin
@@ -14,8 +14,6 @@ $postrider$;
 
 do $postrider$
 declare
-    crc       bigint := 4294967295;
-    db_name   bytea := convert_to(current_database(), 'UTF8');
     migration record;
     listed    bytea;
     is_whole  boolean;
@@ -41,18 +39,6 @@ begin
             raise exception 'postrider: another process is migrating this database. Run this again when it has finished'
                 using errcode = 'object_in_use';
         end if;
-        perform pg_sleep(0.1);
-    end loop;
-    -- Older releases take the lock of sqlx, whose key comes from a CRC-32. A host's own migrations may hold it for long.
-    for place in 0 .. length(db_name) - 1 loop
-        crc := crc # get_byte(db_name, place);
-        for nth in 1 .. 8 loop
-            crc := (crc >> 1) # ((crc & 1) * 3988292384);
-        end loop;
-    end loop;
-    started := clock_timestamp();
-    while not pg_try_advisory_xact_lock(1026731422 * (crc # 4294967295))
-          and clock_timestamp() < started + interval '5 s' loop
         perform pg_sleep(0.1);
     end loop;
 
@@ -1577,6 +1563,68 @@ end
 $$;
 $text$),
 
+(0, 'postrider.queue_migrations', true, -64, $text$without old releases$text$,
+'61efb31d44b26f746488a4a68a5c2f47698d56a42793202867f7e68dfb5c4f1a2a2e15d474d37ad56da90d65061e8e8c',
+'{}'::text[],
+$text$update postrider.compatibility set oldest_migration = 59;
+drop function if exists
+    postrider.send_webhook(text, text, jsonb, interval, text),
+    postrider.send_mail(text[], text, text, text, text, text, jsonb, text, jsonb, text, bytea, bytea, interval, text, text, interval, text);
+do $$
+declare
+    unused regprocedure;
+begin
+    for unused in
+        select p.oid from pg_catalog.pg_proc p
+         where p.pronamespace = 'postrider'::regnamespace
+           and p.proname in ('new_id_in_plpgsql', 'send_mail_with_17_arguments', 'send_webhook_with_5_arguments')
+    loop
+        begin
+            execute pg_catalog.format('drop function %s', unused);
+        exception when dependent_objects_still_exist or insufficient_privilege then
+            null;
+        end;
+    end loop;
+end
+$$;
+do $$
+begin
+    if pg_catalog.pg_get_functiondef(pg_catalog.to_regproc('postrider.lane_state')) like '%next_retry_at%' then
+        create or replace function postrider.lane_state(lane postrider.delivery_lanes) returns text
+            language sql stable parallel safe
+        return case when lane.stands and lane.failures >= 32 then 'paused'
+                    when lane.stands then 'stopped'
+                    when lane.resumed_at > statement_timestamp() - interval '20 s' then 'starting'
+                    else 'free' end;
+    end if;
+end
+$$;
+update postrider.deliveries set claimable = true, parked = false where status = 'pending' and parked and not claimable;
+$text$),
+
+(0, 'postrider.queue_migrations', true, -65, $text$unused columns and indexes$text$,
+'f44f2746079a4d6a42ba5a896fe24a3cf1eca0b1274cdde35a99710cd35bacc18f346b9da5d4de8083c7958726fa6a1e',
+'{postrider.delivery_lanes,postrider.delivery_releases_guards,postrider.deliveries_about_streams,postrider.deliveries_by_message_id,postrider.deliveries_by_recipient,postrider.deliveries_by_reference,postrider.deliveries_in_stream_order,postrider.deliveries_log,postrider.deliveries_pending_by_recipient,postrider.deliveries_pending_by_reference,postrider.deliveries_succeeded_by_owner}'::text[],
+$text$alter table postrider.delivery_lanes drop column held, drop column next_retry_at, drop column dead_destination;
+drop index postrider.delivery_releases_guards;
+drop index if exists
+    postrider.deliveries_about_streams,
+    postrider.deliveries_by_message_id,
+    postrider.deliveries_by_recipient,
+    postrider.deliveries_by_reference,
+    postrider.deliveries_in_stream_order,
+    postrider.deliveries_log,
+    postrider.deliveries_pending_by_recipient,
+    postrider.deliveries_pending_by_reference,
+    postrider.deliveries_succeeded_by_owner;
+$text$),
+
+(0, 'postrider.queue_migrations', true, -66, $text$ended access$text$,
+'fd1357f0205058e7d430688d241de087c60e5e9411255d64de81821f73299a3a9b381b4123f8654709da6f46a6767ef2',
+'{postrider.events}'::text[],
+$text$create index events_of_ended_access on postrider.events ((payload ->> 'account_id')) where kind = 'access_ended';
+$text$),
+
 (1, 'postrider.identity_migrations', true, 1, $text$reference domain$text$,
 '5796cbcf235ba9594990953f850dfad4f72c58df25abf8cbf9eb7e83d09b8381b6ad8c3a2422d5d3ed27ab5ffa4c662d',
 '{postrider_identity.accounts,postrider_identity.oidc_clients,postrider_identity.sessions,postrider_identity.sessions,postrider_identity.oidc_clients,postrider_identity.oidc_authorization_codes,postrider_identity.oidc_authorization_codes,postrider_identity.sessions}'::text[],
@@ -2352,6 +2400,73 @@ begin
     end loop;
 end
 $$;
+$text$),
+
+(1, 'postrider.identity_migrations', true, -21, $text$without old releases$text$,
+'7cb5780620916853818fe672c8e9bc7dd30dce113e2739672181450154da74e8ca53c64e3a3e53e29af50e4351185e9d',
+'{postrider_identity.scim_destinations,postrider.delivery_holds,postrider.deliveries_of_announcements,postrider.deliveries_of_scim,postrider.deliveries_to_fetch_of_streams}'::text[],
+$text$alter table postrider_identity.scim_destinations drop column status;
+alter table postrider.delivery_holds drop column is_soft;
+drop index if exists
+    postrider.deliveries_of_announcements,
+    postrider.deliveries_of_scim,
+    postrider.deliveries_to_fetch_of_streams;
+do $$
+begin
+    drop function if exists postrider_identity.uuid_v7;
+exception when dependent_objects_still_exist or insufficient_privilege then
+    null;
+end
+$$;
+$text$),
+
+(1, 'postrider.identity_migrations', true, -22, $text$scim assignments$text$,
+'04de2b87a0eb37c2fff5b863d025365bf80851402726b8b8adbe1e5f0e345c65f1ea996b4d4088fc83fc211f5dbc1d68',
+'{postrider_identity.scim_destinations,postrider_identity.scim_destinations,postrider_identity.scim_destinations,postrider_identity.scim_destinations,postrider_identity.scim_links,postrider_identity.scim_creations}'::text[],
+$text$alter table postrider_identity.scim_destinations add column is_assigned boolean not null default false;
+comment on column postrider_identity.scim_destinations.is_assigned is
+    'Whether it gets only its groups in scim_assignments, even if none is left. Otherwise it gets everyone.';
+create table postrider_identity.scim_assignments (
+    destination_id    uuid not null references postrider_identity.scim_destinations on delete cascade,
+    group_id          uuid not null,
+    group_created_at  timestamptz not null,
+    group_external_id text not null,
+    primary key (destination_id, group_id),
+    unique (group_id, destination_id)
+);
+comment on table postrider_identity.scim_assignments is
+    'The groups of each assigned destination. The row of a removed group stays until an attempt has seen the removal.';
+comment on column postrider_identity.scim_assignments.group_created_at is
+    'A later group with the same id may be another tenant''s, so the row counts only for the group of this time.';
+comment on column postrider_identity.scim_assignments.group_external_id is 'The id by which the host names the group.';
+create table postrider_identity.scim_seen_members (
+    destination_id uuid not null references postrider_identity.scim_destinations on delete cascade,
+    group_id       uuid not null,
+    account_id     uuid not null,
+    primary key (destination_id, group_id, account_id),
+    unique (account_id, destination_id, group_id)
+);
+comment on table postrider_identity.scim_seen_members is
+    'The assigned groups in which the last attempt for each account found it. A group''s attempt compares its members with these.';
+create index scim_destinations_by_assignment on postrider_identity.scim_destinations (is_assigned, id);
+create index scim_links_by_subject on postrider_identity.scim_links (subject);
+create index scim_creations_by_subject on postrider_identity.scim_creations (subject);
+do $$
+declare
+    held record;
+begin
+    for held in
+        select a.privilege_type,
+               case a.grantee when 0 then 'public' else pg_catalog.quote_ident(pg_catalog.pg_get_userbyid(a.grantee)) end as role
+          from pg_catalog.pg_class c, pg_catalog.aclexplode(c.relacl) a
+         where c.oid = 'postrider_identity.scim_links'::pg_catalog.regclass and a.grantee <> c.relowner
+           and a.privilege_type in ('SELECT', 'INSERT', 'UPDATE', 'DELETE')
+    loop
+        execute pg_catalog.format('grant %s on postrider_identity.scim_assignments, postrider_identity.scim_seen_members to %s',
+                                  held.privilege_type, held.role);
+    end loop;
+end
+$$;
 $text$)
                ) as m (part, list, is_added, version, description, checksum, locks, text)
          order by m.part, abs(m.version)
@@ -2382,7 +2497,7 @@ $text$)
     end loop;
 
     if newer is not null then
-        if missing <> '[]' or (select c.oldest_migration from postrider.compatibility c) > 63 then
+        if missing <> '[]' or (select c.oldest_migration from postrider.compatibility c) > 66 then
             raise exception 'postrider: a newer release has migrated the database (%): use that release', newer;
         end if;
     end if;
@@ -2403,12 +2518,12 @@ declare
                 select case c.relkind when 'c' then 'type' else 'table' end,
                        pg_catalog.format('%I.%I', n.nspname, c.relname), c.relowner
                   from pg_catalog.pg_class c
-                 where c.relnamespace = n.oid and pg_catalog.format('%s.%s', n.nspname, c.relname) = any ('{postrider.events,postrider.deliveries,postrider.delivery_orderings,postrider.delivery_releases,postrider.compatibility,postrider.delivery_holds,postrider.delivery_lanes,postrider.channels,postrider.webhook_endpoints,postrider.owner_rates,postrider.channel_activity,postrider.replicas,postrider.erasures,postrider.api_tokens,postrider.api_requests,postrider.new_delivery,postrider.bodies,postrider.postponed_cancels,postrider.relay_budgets,postrider.operator_plans,postrider.delivery_wakes,postrider_identity.accounts,postrider_identity.sessions,postrider_identity.oidc_clients,postrider_identity.oidc_authorization_codes,postrider_identity.oidc_session_clients,postrider_identity.email_addresses,postrider_identity.recoveries,postrider_identity.announcements,postrider_identity.notifications,postrider_identity.notification_addressees,postrider_identity.email_preferences,postrider_identity.event_streams,postrider_identity.groups,postrider_identity.group_members,postrider_identity.scim_destinations,postrider_identity.scim_links,postrider_identity.scim_creations,postrider.queue_migrations,postrider.identity_migrations}')
+                 where c.relnamespace = n.oid and pg_catalog.format('%s.%s', n.nspname, c.relname) = any ('{postrider.events,postrider.deliveries,postrider.delivery_orderings,postrider.delivery_releases,postrider.compatibility,postrider.delivery_holds,postrider.delivery_lanes,postrider.channels,postrider.webhook_endpoints,postrider.owner_rates,postrider.channel_activity,postrider.replicas,postrider.erasures,postrider.api_tokens,postrider.api_requests,postrider.new_delivery,postrider.bodies,postrider.postponed_cancels,postrider.relay_budgets,postrider.operator_plans,postrider.delivery_wakes,postrider_identity.accounts,postrider_identity.sessions,postrider_identity.oidc_clients,postrider_identity.oidc_authorization_codes,postrider_identity.oidc_session_clients,postrider_identity.email_addresses,postrider_identity.recoveries,postrider_identity.announcements,postrider_identity.notifications,postrider_identity.notification_addressees,postrider_identity.email_preferences,postrider_identity.event_streams,postrider_identity.groups,postrider_identity.group_members,postrider_identity.scim_destinations,postrider_identity.scim_links,postrider_identity.scim_creations,postrider_identity.scim_assignments,postrider_identity.scim_seen_members,postrider.queue_migrations,postrider.identity_migrations}')
                  union all
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
                   from pg_catalog.pg_proc p
-                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,detach_failure,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_age_start,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,record_one,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,set_subject,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,call_with_json,call_with_texts,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,log_out_client_in_full,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,record_webhooks,send_mail,send_mail_in_full,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,has_content,index_key,key_of_mail,lane_state,mail_owner,make_delivery,new_id,periods,sends_current_state,wake_channel,without_content,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
+                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,detach_failure,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,enqueue_replacing_within,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_age_start,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,record_one,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,set_subject,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,call_with_json,call_with_texts,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,log_out_client_in_full,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,record_webhooks,send_mail,send_mail_in_full,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,has_content,index_key,key_of_mail,lane_state,mail_owner,make_delivery,new_id,periods,sends_current_state,wake_channel,without_content,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,scim_destinations_of,send_email,tell_streams}')) as o (kind, name, holder)
  where d.oid = pg_catalog.to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
    -- A role without the owner's privileges cannot have migrated, so it got its objects on purpose.
    and o.holder <> d.relowner and pg_catalog.pg_has_role(o.holder, d.relowner, 'usage')
@@ -2437,12 +2552,12 @@ declare
                 select case c.relkind when 'c' then 'type' else 'table' end,
                        pg_catalog.format('%I.%I', n.nspname, c.relname), c.relowner
                   from pg_catalog.pg_class c
-                 where c.relnamespace = n.oid and pg_catalog.format('%s.%s', n.nspname, c.relname) = any ('{postrider.events,postrider.deliveries,postrider.delivery_orderings,postrider.delivery_releases,postrider.compatibility,postrider.delivery_holds,postrider.delivery_lanes,postrider.channels,postrider.webhook_endpoints,postrider.owner_rates,postrider.channel_activity,postrider.replicas,postrider.erasures,postrider.api_tokens,postrider.api_requests,postrider.new_delivery,postrider.bodies,postrider.postponed_cancels,postrider.relay_budgets,postrider.operator_plans,postrider.delivery_wakes,postrider_identity.accounts,postrider_identity.sessions,postrider_identity.oidc_clients,postrider_identity.oidc_authorization_codes,postrider_identity.oidc_session_clients,postrider_identity.email_addresses,postrider_identity.recoveries,postrider_identity.announcements,postrider_identity.notifications,postrider_identity.notification_addressees,postrider_identity.email_preferences,postrider_identity.event_streams,postrider_identity.groups,postrider_identity.group_members,postrider_identity.scim_destinations,postrider_identity.scim_links,postrider_identity.scim_creations,postrider.queue_migrations,postrider.identity_migrations}')
+                 where c.relnamespace = n.oid and pg_catalog.format('%s.%s', n.nspname, c.relname) = any ('{postrider.events,postrider.deliveries,postrider.delivery_orderings,postrider.delivery_releases,postrider.compatibility,postrider.delivery_holds,postrider.delivery_lanes,postrider.channels,postrider.webhook_endpoints,postrider.owner_rates,postrider.channel_activity,postrider.replicas,postrider.erasures,postrider.api_tokens,postrider.api_requests,postrider.new_delivery,postrider.bodies,postrider.postponed_cancels,postrider.relay_budgets,postrider.operator_plans,postrider.delivery_wakes,postrider_identity.accounts,postrider_identity.sessions,postrider_identity.oidc_clients,postrider_identity.oidc_authorization_codes,postrider_identity.oidc_session_clients,postrider_identity.email_addresses,postrider_identity.recoveries,postrider_identity.announcements,postrider_identity.notifications,postrider_identity.notification_addressees,postrider_identity.email_preferences,postrider_identity.event_streams,postrider_identity.groups,postrider_identity.group_members,postrider_identity.scim_destinations,postrider_identity.scim_links,postrider_identity.scim_creations,postrider_identity.scim_assignments,postrider_identity.scim_seen_members,postrider.queue_migrations,postrider.identity_migrations}')
                  union all
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
                   from pg_catalog.pg_proc p
-                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,detach_failure,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_age_start,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,record_one,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,set_subject,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,call_with_json,call_with_texts,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,log_out_client_in_full,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,record_webhooks,send_mail,send_mail_in_full,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,has_content,index_key,key_of_mail,lane_state,mail_owner,make_delivery,new_id,periods,sends_current_state,wake_channel,without_content,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
+                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,detach_failure,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,enqueue_replacing_within,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_age_start,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,record_one,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,set_subject,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,call_with_json,call_with_texts,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,log_out_client_in_full,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,record_webhooks,send_mail,send_mail_in_full,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,has_content,index_key,key_of_mail,lane_state,mail_owner,make_delivery,new_id,periods,sends_current_state,wake_channel,without_content,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,scim_destinations_of,send_email,tell_streams}')) as o (kind, name, holder)
  where d.oid = pg_catalog.to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
    -- A role without the owner's privileges cannot have migrated, so it got its objects on purpose.
    and o.holder <> d.relowner and pg_catalog.pg_has_role(o.holder, d.relowner, 'usage')
@@ -2510,6 +2625,8 @@ begin
 end;
 
 
+begin
+    -- A part of script.sql, which declares the variables.
     for migration in
         select m.list, m.version, m.description, m.checksum, m.text
           from rows from (jsonb_to_recordset(missing) as (list text, version bigint, description text, checksum bytea, text text))
@@ -2524,6 +2641,18 @@ end;
                 (extract(epoch from clock_timestamp() - started) * 1e9)::bigint;
     end loop;
 
+exception when dependent_objects_still_exist then
+    -- The server names the objects only in a detail, which most drivers do not show. And its hint is to cascade.
+    declare
+        dependents text;
+    begin
+        get stacked diagnostics dependents = pg_exception_detail;
+        raise exception 'postrider: the upgrade drops something that your own objects use: %. Change them, or drop them and create them again after the upgrade. Then migrate again',
+            replace(dependents, E'\n', '; ') using errcode = 'dependent_objects_still_exist';
+    end;
+end;
+
+
 declare
     existing  oid[] := array(select f.oid from (select p.oid, p.proname::text as name,
                 pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)) as signature,
@@ -2535,23 +2664,15 @@ declare
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'detach_failure', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'set_subject', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'sends_current_state', 'wake_channel', 'without_content', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'detach_failure', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'enqueue_replacing_within', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'set_subject', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'sends_current_state', 'wake_channel', 'without_content', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'scim_destinations_of', 'send_email', 'tell_streams')
           order by signature) f);
-    -- The functions that had no revision yet. Earlier releases did not ask for a grant on them.
+    -- The functions that migrations have created, before they get their first revision. No role was granted them yet.
     unrevised text[];
-    is_older  boolean := (select queue_functions < 22 from postrider.compatibility);
     one       record;
     holder    record;
 begin
-    -- A running statement would read the new text of new_id as PL/pgSQL, and fail. So that function stays, under another name.
-    if is_older and to_regproc('postrider.new_id_in_plpgsql') is null and exists (
-        select from pg_proc p join pg_language l on l.oid = p.prolang
-         where p.oid = to_regproc('postrider.new_id') and l.lanname = 'plpgsql')
-    then
-        alter function postrider.new_id rename to new_id_in_plpgsql;
-    end if;
-if to_regclass('postrider.queue_migrations') is not null and (select queue_functions from postrider.compatibility) < 22 then
-unrevised := unrevised || (select array['cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'detach_failure', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'set_subject', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'sends_current_state', 'wake_channel', 'without_content'] from postrider.compatibility where queue_functions = 0);
+if to_regclass('postrider.queue_migrations') is not null and (select queue_functions from postrider.compatibility) < 25 then
+unrevised := unrevised || (select array['cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'detach_failure', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'enqueue_replacing_within', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'set_subject', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'sends_current_state', 'wake_channel', 'without_content'] from postrider.compatibility where queue_functions = 0);
 
 execute $text$-- Cancels the unfinished ones among the deliveries `ids`: the only statement that does, for Rust and for SQL. The reason, if
 -- there is one, replaces their last error. Returns them, with the end of the lease if an attempt is under way. The caller
@@ -2665,7 +2786,7 @@ $$;
 $text$;
 
 execute $text$-- Trigger before an update of a row of delivery_orderings that lags (see draw_ordinals). The row first catches up, so other
--- statements, also those of older releases, need not know of the lag.
+-- statements need not know of the lag.
 create or replace function postrider.catch_up_key() returns trigger
     language plpgsql set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = off set jit = off
@@ -2971,7 +3092,7 @@ begin
          limit 9
     loop
         seen := seen + 1;
-        -- Claims of 0.4.0 come here too. If the lock is taken, the other claim is passing locked deliveries, so this one waits.
+        -- If the lock is taken, the other claim is passing locked deliveries, so this one waits.
         if (case when seen = 2 and lease is not null then not pg_try_advisory_xact_lock_shared(claims) end) then
             return other.id;
         end if;
@@ -3072,18 +3193,41 @@ create or replace function postrider.enqueue_replacing(
 ) returns uuid
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp set jit = off
 as $$
+begin
+    if pg_collation_for(channel) <> '"default"' then
+        return postrider.enqueue_replacing(channel collate "default", owner, destination, payload, dedup_key, subject, max_age);
+    end if;
+    return postrider.enqueue_replacing_within(channel, owner, destination, payload, dedup_key, subject, max_age);
+end
+$$;
+$text$;
+
+execute $text$-- Like enqueue_replacing, within a trace. Grants name the arguments of that function, so it cannot get another.
+create or replace function postrider.enqueue_replacing_within(
+    channel     text,
+    owner       text,
+    destination text,
+    payload     jsonb,
+    dedup_key   text,
+    subject     text default null,
+    max_age     interval default null,
+    traceparent text default null
+) returns uuid
+    language plpgsql volatile security definer set search_path = pg_catalog, pg_temp set jit = off
+as $$
 declare
     delivery postrider.new_delivery;
 begin
     if pg_collation_for(channel) <> '"default"' then
-        return postrider.enqueue_replacing(channel collate "default", owner, destination, payload, dedup_key, subject, max_age);
+        return postrider.enqueue_replacing_within(
+            channel collate "default", owner, destination, payload, dedup_key, subject, max_age, traceparent);
     end if;
     if channel = any (postrider.built_in_channels()) then
         raise exception 'postrider: enqueue_replacing does not record in the built-in channel %', channel
             using errcode = 'invalid_parameter_value', hint = 'To replace a mail, call send_mail with replace => true.';
     end if;
     delivery := postrider.checked_delivery(
-        channel, owner, destination, payload, subject => subject, dedup_key => dedup_key, max_age => max_age);
+        channel, owner, destination, payload, subject => subject, dedup_key => dedup_key, max_age => max_age, traceparent => traceparent);
     delivery.replaces := true;
     return (postrider.record_deliveries(delivery.id, array[delivery]))[1];
 end
@@ -3100,7 +3244,8 @@ create or replace function postrider.erase_deliveries(ids uuid[]) returns void
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
 as $$
 declare
-    bodies uuid[] := array(select b.id from postrider.deliveries d join postrider.bodies b on b.id = d.event_id where d.id = any (ids));
+    bodies uuid[] := array(
+        select b.id from postrider.bodies b where b.id = any (array(select d.event_id from postrider.deliveries d where d.id = any (ids))));
 begin
     -- A key that lags (see draw_ordinals) must count its deliveries before any of them ends.
     update postrider.delivery_orderings o set draws = 0
@@ -3123,7 +3268,8 @@ begin
     delete from postrider.delivery_orderings o using idle where o.channel = idle.channel and o.ordering_key = idle.ordering_key;
     delete from postrider.deliveries d
      where d.id = any (ids)
-       and not exists (select from postrider.delivery_orderings o where o.channel = d.channel and o.ordering_key = d.ordering_key);
+       -- Planner hint: unlike `not exists`, this is always a look-up by the key.
+       and (select true from postrider.delivery_orderings o where o.channel = d.channel and o.ordering_key = d.ordering_key) is null;
     perform postrider.release_bodies(bodies);
 end
 $$;
@@ -3341,7 +3487,8 @@ end
 $$;
 $text$;
 
-execute $text$-- For replicas of 0.4.0. Later ones call earlier_mail.
+execute $text$-- Nothing calls this. But for a role that only records, the Django migrations of 0.11.0 fail if it does not exist. Drop it when
+-- that release no longer runs beside the current one.
 create or replace function postrider.is_next(of_channel text, of_owner text, recorded timestamptz, lease interval, large integer)
     returns boolean
     language plpgsql stable set search_path = pg_catalog, pg_temp
@@ -3460,7 +3607,7 @@ execute $text$-- Inserts deliveries, for Rust and for SQL. Only record_one inser
 --
 -- Each delivery gets a ready_at of its own, also among the many of one statement. A claim's cursor could not advance between equal ones.
 --
--- The maximum age counts from status_since, so a delayed delivery gets the end of its delay there. Replicas of every release then
+-- The maximum age counts from status_since, so a delayed delivery gets the end of its delay there. Replicas of 0.11.0 then
 -- agree on its age. The deliveries behind it in its ordering key get that time too, or they would expire while they wait for it.
 create or replace function postrider.record_deliveries(event uuid, wanted postrider.new_delivery[]) returns uuid[]
     language plpgsql volatile set search_path = pg_catalog, pg_temp set jit = off set plan_cache_mode = force_generic_plan
@@ -3894,10 +4041,16 @@ begin
     select h.held_by into author
       from postrider.delivery_holds h
      where h.channel = 'webhook' and h.owner = of_customer and h.kind = 'operator';
+    -- One endpoint has statements of its own, because a plan for both cases would read the whole customer for each row of an
+    -- import. Planner hint: `is true` rules out the index by customer.
     if not found then
-        endpoints := array(
-            select h.owner from postrider.delivery_holds h
-             where h.customer = of_customer and (only_endpoint is null or h.owner = only_endpoint::text));
+        if only_endpoint is null then
+            endpoints := array(select h.owner from postrider.delivery_holds h where h.customer = of_customer);
+        else
+            endpoints := array(
+                select h.owner from postrider.delivery_holds h
+                 where h.channel = 'webhook' and h.owner = only_endpoint::text and (h.customer = of_customer) is true);
+        end if;
         return case when endpoints = '{}' then endpoints else postrider.release_owners('webhook', endpoints) end;
     end if;
 
@@ -3906,9 +4059,12 @@ begin
         return '{}';
     end if;
 
-    endpoints := array(
-        select e.id::text from postrider.webhook_endpoints e
-         where e.owner = of_customer and (only_endpoint is null or e.id = only_endpoint));
+    if only_endpoint is null then
+        endpoints := array(select e.id::text from postrider.webhook_endpoints e where e.owner = of_customer);
+    else
+        endpoints := array(
+            select e.id::text from postrider.webhook_endpoints e where e.id = only_endpoint and (e.owner = of_customer) is true);
+    end if;
     return postrider.hold_with_customer('webhook', of_customer, endpoints, author, is_recheck);
 end
 $$;
@@ -4142,13 +4298,13 @@ begin
             raise exception 'postrider: the filename of attachment number % is empty, too long or not one line', nth
                 using errcode = 'invalid_parameter_value', hint = 'Pass 1 to 255 bytes without a control character.';
         end if;
-        if nullif(one ->> 'content_type', '') collate "C" !~ format('^%1$s/%1$s( *; *%1$s=(%1$s|"[ !#-:<-[^-~]*"))*$', token)
-           or octet_length(one ->> 'content_type') > 200 then
+        if octet_length(one ->> 'content_type') > 200
+           or nullif(one ->> 'content_type', '') collate "C" !~ format('^%1$s/%1$s( *; *%1$s=(%1$s|"[ !#-:<-[^-~]*"))*$', token) then
             raise exception 'postrider: the content_type of attachment number % is not a media type', nth
                 using errcode = 'invalid_parameter_value',
                       hint = 'Pass up to 200 bytes, such as application/pdf or text/calendar; method=REQUEST.';
         end if;
-        if one ->> 'content_id' collate "C" !~ '^[!-;=?-~]{0,200}$' then
+        if octet_length(one ->> 'content_id') > 200 or one ->> 'content_id' collate "C" !~ '^[!-;=?-~]{0,200}$' then
             raise exception 'postrider: the content_id of attachment number % is malformed', nth
                 using errcode = 'invalid_parameter_value',
                       hint = 'Pass what follows cid: in the HTML, such as logo. Use up to 200 ASCII characters without <, > or a space.';
@@ -4195,7 +4351,7 @@ begin
     elsif sealed is not null then
         is_one_kind := num_nonnulls(subject, text, html, reply_to, language, attachments) = 0
             and (fields is null or template is not null)
-            -- Hosts of earlier releases repeat these two headers of a sealed MIME message. They are ignored.
+            -- Hosts of 0.11.0 repeat these two headers of a sealed MIME message. They are ignored.
             and case when jsonb_typeof(headers) = 'object' then headers - '{From,Sender}'::text[] = '{}' else headers is null end;
     elsif template is not null then
         is_one_kind := coalesce(subject, text, html) is null;
@@ -4538,10 +4694,11 @@ create or replace function postrider.erase(
 )
     language plpgsql volatile security definer set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
+    set enable_bitmapscan = on
 as $$
 declare
     named     text := nullif(account, '');
-    mailbox   text := nullif(btrim(address, E' \t\r\n'), '');
+    mailbox   text;
     -- The subjects of the person's deliveries. Some hosts use the address as one.
     names     text[];
     mailboxes text[];
@@ -4561,6 +4718,11 @@ begin
         select r.erased, r.remaining into erased, remaining from postrider.erase(account collate "default", address, channels) r;
         return;
     end if;
+    if greatest(octet_length(account), octet_length(address)) > 8192 then
+        raise exception 'postrider: the account or the address for erase has over 8192 bytes'
+            using errcode = 'invalid_parameter_value', hint = 'Pass the id of one account, one address or both.';
+    end if;
+    mailbox := nullif(btrim(address, E' \t\r\n'), '');
     if coalesce(named, mailbox) is null or mailbox !~ '^[^<>]+@[^<>[:space:],]+$' then
         raise exception 'postrider: erase needs an account, an address or both'
             using errcode = 'invalid_parameter_value', hint = 'Pass the address without a name, as ada@example.com.';
@@ -4607,8 +4769,11 @@ begin
          cross join unnest(postrider.lower_forms(e.address)) as f (form)
          cross join lateral (select min(n.verified_at) from postrider_identity.email_addresses n
                               where lower(n.address) = any (postrider.lower_forms(e.address)) and n.account_id <> e.account_id
-                                and n.verified_at > e.verified_at) as taken (since)
-         where e.verified_at is not null and e.removed_at is not null and e.account_id = any (accounts);
+                                and n.verified_at > e.verified_at
+                                -- Planner hint: this is always true. Each side has the condition of one index on the address.
+                                and (n.verified_at is not null and n.removed_at is null or n.removed_at is not null)) as taken (since)
+         -- Planner hint: `is true` rules out the index of all former addresses.
+         where (e.verified_at is not null and e.removed_at is not null) is true and e.account_id = any (accounts);
         select names || p.ids, mailboxes || p.addresses, cardinality(p.ids) > 0 into names, mailboxes, has_account
           from postrider_identity.erase_accounts(postrider.account_id(named), mailbox) as p (ids, addresses);
         -- Announcements have gone with their account.
@@ -4712,8 +4877,8 @@ begin
           from postrider.deliveries d
          where d.id = any (ids) and (d.channel = 'email' and d.status = 'pending') is true
            and d.metadata -> 'delay_seconds' is null
-           and not exists (select from postrider.delivery_holds h
-                            where h.channel = 'email' and h.owner = d.owner and not h.is_probed));
+           -- Planner hint: unlike `not exists`, this is always a look-up by the key.
+           and (select h.is_probed from postrider.delivery_holds h where h.channel = 'email' and h.owner = d.owner) is not false);
     if cardinality(goodbyes) > 0 then
         ids := array(select unnest(ids) except select unnest(goodbyes));
         -- Her addresses have gone with her account, so a later call can find this mail only by its subject.
@@ -4797,7 +4962,8 @@ begin
         get diagnostics changed = row_count;
         skipped := skipped + cardinality(ids) - changed;
 
-        -- These tables are small, so they need no index. The last is missing without the identity schema.
+        -- These tables grow with operators' work, and not with accounts or deliveries, so they have no index for this.
+        -- The last is missing without the identity schema.
         for place in
             select p.name, p.author, p.since
               from (values ('postrider.channels', 'held_by', 'held_since'),
@@ -5022,13 +5188,15 @@ $text$;
 execute $text$-- The address in `ada@example.com` or `Ada <ada@example.com>`, or null if the text is neither. EmailAddress::parse_with_name
 -- has the same rules in Rust. Only Rust has Unicode's tables, so it can still refuse an international domain.
 --
+-- A text of over 8192 bytes is refused unread, because the steps below take forty times its size in memory.
+--
 -- The result lacks the invisible characters that come along when an address is copied from a page: soft hyphens, zero-width spaces,
 -- word joiners, byte-order marks and marks of direction. U+200C and U+200D stay, because Persian needs them.
 create or replace function postrider.mail_address(typed text) returns text
     language plpgsql immutable strict parallel safe set search_path = pg_catalog, pg_temp
 as $$
 declare
-    address    text := btrim(typed, E' \t\r\n');
+    address    text := case when octet_length(typed) <= 8192 then btrim(typed, E' \t\r\n') end;
     domain     text;
     local_part text;
     literal    text;
@@ -5550,7 +5718,7 @@ begin
 
     if bulk then
         channel := postrider.channel_of_bulk_mail();
-        -- This tells it from the mail that 0.3.0 put into that channel for its size alone.
+        -- A bulk cancel by 0.11.0 leaves out large mail that lacks this mark.
         if body is not null then
             message := message || '{"bulk": true}';
         end if;
@@ -5572,7 +5740,7 @@ begin
     if not is_single then
         delay := postrider.schedule(channel, least(coalesce(delay, interval '0'), interval '3599 days'), max_age) - statement_timestamp();
         if delay > interval '0' then
-            -- For the mail's Date. Replicas of 0.5.0 would refuse a new member of the payload.
+            -- For the mail's Date. Replicas of 0.11.0 would refuse a new member of the payload.
             metadata := coalesce(metadata, '{}') || jsonb_build_object('delay_seconds', date_part('epoch', delay)::bigint);
         end if;
     end if;
@@ -6019,16 +6187,17 @@ return jsonb_set(payload, '{message}', case
     else jsonb_set((payload -> 'message') - 'notice', '{template}', payload #> '{message,notice,content}') end);
 $text$;
 
-update postrider.compatibility set queue_functions = 22;
+update postrider.compatibility set queue_functions = 25;
 end if;
-if to_regclass('postrider.identity_migrations') is not null and (select identity_functions from postrider.compatibility) < 22 then
-unrevised := unrevised || (select array['erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7'] from postrider.compatibility where identity_functions = 0);
+if to_regclass('postrider.identity_migrations') is not null and (select identity_functions from postrider.compatibility) < 25 then
+unrevised := unrevised || (select array['erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'scim_destinations_of', 'send_email', 'tell_streams'] from postrider.compatibility where identity_functions = 0);
 
 execute $text$-- The part of postrider.erase that needs the identity schema. It purges `account` and the account that has verified `mailbox`,
 -- and returns their ids and addresses. An address that is not verified may be another person's, so it is not returned.
 create or replace function postrider_identity.erase_accounts(account uuid, mailbox text, out names text[], out mailboxes text[])
     language plpgsql volatile set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
+    set enable_bitmapscan = on
 as $$
 declare
     accounts uuid[];
@@ -6059,7 +6228,10 @@ begin
                         where e.account_id = any (accounts) and e.verified_at is not null and e.removed_at is null);
     perform postrider_identity.purge_account(a.id) from unnest(accounts) as a (id);
     -- Other accounts may have had these addresses, or have asked for them.
-    delete from postrider_identity.email_addresses e where lower(e.address) = any (mailboxes || forms);
+    delete from postrider_identity.email_addresses e
+     where lower(e.address) = any (mailboxes || forms)
+       -- Planner hint: this is always true. Each side has the condition of one index on the address.
+       and (e.verified_at is not null and e.removed_at is null or e.verified_at is null or e.removed_at is not null);
     update postrider_identity.accounts a set wanted_address = null
      where lower(a.wanted_address) = any (mailboxes || forms) and a.wanted_address is not null;
 end
@@ -6107,7 +6279,12 @@ begin
     if pg_collation_for(subject) <> '"default"' then
         return postrider.log_out(subject collate "default", session, client, traceparent);
     end if;
-    if coalesce(sub, sid) is null then
+    -- The size is checked here, because the names are copied for each client below.
+    if (greatest(octet_length(sub), octet_length(sid)) <= 262144) is not true then
+        if coalesce(sub, sid) is not null then
+            raise exception 'postrider: the subject or the session has % bytes', greatest(octet_length(sub), octet_length(sid))
+                using errcode = 'program_limit_exceeded', hint = 'Pass the sub and the sid of an ID token. A subject has at most 500 bytes.';
+        end if;
         raise exception 'postrider: log_out needs a subject, a session or both'
             using errcode = 'null_value_not_allowed',
                   hint = 'They are the sub and the sid of the ID tokens that your service issued.';
@@ -6229,9 +6406,9 @@ end
 $$;
 $text$;
 
-execute $text$-- Records the change of an account, of groups or of both for each SCIM destination. src/channels/scim/order.rs writes the same
--- rows, and explains the key that a whole destination shares. `removed_as` is the host's id of the account, or else of the
--- group, if that is being removed: the deletion may have to search for it.
+execute $text$-- Records the change of an account, of groups or of both for the SCIM destinations that must hear of each.
+-- src/channels/scim/order.rs writes the same rows, and explains the key that a whole destination shares. `removed_as` is the
+-- host's id of the account, or else of the group, if that is being removed: the deletion may have to search for it.
 --
 -- Keys are locked subject by subject, in the order of the arguments, as a host does with one call after another.
 create or replace function postrider_identity.provision(account uuid, groups uuid[], removed_as text default null) returns void
@@ -6239,53 +6416,61 @@ create or replace function postrider_identity.provision(account uuid, groups uui
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
 as $$
 declare
-    event  uuid := postrider.new_id();
-    told   record;
-    key    text;
-    wanted postrider.new_delivery[];
+    event        uuid;
+    changed      uuid;
+    about        jsonb;
+    destinations uuid[];
+    told         record;
+    key          text;
+    wanted       postrider.new_delivery[];
 begin
     if pg_collation_for(removed_as) <> '"default"' then
         perform postrider_identity.provision(account, groups, removed_as collate "default");
         return;
     end if;
-    for told in
-        select d.id::text as owner, d.base_url, s.id::text as subject,
-               jsonb_strip_nulls(jsonb_build_object(
-                   'subject', jsonb_build_object('kind', s.kind, 'id', s.id),
-                   'external_id', case when s.kind = 'user' or account is null then nullif(removed_as, s.id::text) end)) as payload,
-               d.has_shared_key
-          -- Both columns of the index are compared by =, so no statistics can make this read the other keys.
-          from (select d.id, d.base_url,
-                       (select true from postrider.delivery_orderings o
-                         where o.channel = 'scim' and o.ordering_key = d.id::text and o.unfinished > 0 for update) as has_shared_key
-                  from (select d.id, d.base_url from postrider_identity.scim_destinations d order by d.id) d
-                offset 0) d
-         cross join (select 'user', account, 0 where account is not null
-                      union all
-                     select 'group', g.id, g.nth from unnest(groups) with ordinality as g (id, nth)) as s (kind, id, nth)
-         order by s.nth, d.id
-    loop
-        if (wanted[1]).subject <> told.subject then
-            perform postrider.record_deliveries(event, wanted);
-            wanted := null;
-            -- As in remove_member, a membership is locked just before its group's keys. Any sooner could deadlock with remove_group.
-            perform from postrider_identity.group_members m where m.group_id = told.subject::uuid and m.account_id = account for update;
-        end if;
-        key := told.owner || '/' || told.subject;
-        if told.has_shared_key then
-            if exists (select from postrider.deliveries d
-                        where d.channel = 'scim' and d.ordering_key = told.owner and d.subject = told.subject
-                          and d.status in ('pending', 'failed')) then
-                key := told.owner;
-            end if;
-        end if;
-        wanted := wanted || postrider.make_delivery(
-            id => postrider.new_id(), channel => 'scim', owner => told.owner, destination => told.base_url, payload => told.payload,
-            subject => told.subject, ordering_key => key);
-    end loop;
-    if wanted is not null then
-        perform postrider.schedule('scim', interval '0', null), postrider.record_deliveries(event, wanted);
+    if not exists (select from postrider_identity.scim_destinations) then
+        return;
     end if;
+
+    foreach changed in array array_remove(account || groups, null) loop
+        -- As in remove_member, a membership is locked just before its group's keys. Any sooner could deadlock with remove_group.
+        if changed <> account then
+            perform from postrider_identity.group_members m where m.group_id = changed and m.account_id = account for update;
+        end if;
+
+        about := jsonb_strip_nulls(jsonb_build_object(
+            'subject', jsonb_build_object('kind', case when changed = account then 'user' else 'group' end, 'id', changed),
+            'external_id', case when changed = account or account is null then nullif(removed_as, changed::text) end));
+        destinations := postrider_identity.scim_destinations_of(changed);
+        wanted := null;
+        for told in
+            -- Both columns of the index are compared by =, so no statistics can make this read the other keys.
+            select d.id::text as owner, d.base_url,
+                   (select true from postrider.delivery_orderings o
+                     where o.channel = 'scim' and o.ordering_key = d.id::text and o.unfinished > 0 for update) as has_shared_key
+              from (select d.id, d.base_url from postrider_identity.scim_destinations d
+                     where d.id = any (destinations) order by d.id offset 0) d
+        loop
+            key := told.owner || '/' || changed;
+            if told.has_shared_key then
+                if exists (select from postrider.deliveries d
+                            where d.channel = 'scim' and d.ordering_key = told.owner and d.subject = changed::text
+                              and d.status in ('pending', 'failed')) then
+                    key := told.owner;
+                end if;
+            end if;
+            wanted := wanted || postrider.make_delivery(
+                id => postrider.new_id(), channel => 'scim', owner => told.owner, destination => told.base_url, payload => about,
+                subject => changed::text, ordering_key => key);
+        end loop;
+        continue when wanted is null;
+
+        if event is null then
+            event := postrider.new_id();
+            perform postrider.schedule('scim', interval '0', null);
+        end if;
+        perform postrider.record_deliveries(event, wanted);
+    end loop;
 end
 $$;
 $text$;
@@ -6362,7 +6547,8 @@ as $$
 declare
     omitted constant text := '<unchanged>';
     account uuid := postrider.account_id(put_account.id);
-    typed   text := nullif(btrim(put_account.address), '');
+    -- An over-long address is refused as an empty one, without any work on it.
+    typed   text := case when octet_length(put_account.address) > 8192 then '' else nullif(btrim(put_account.address), '') end;
     mailbox text := postrider.mail_address(typed);
     tag     text := nullif(replace(nullif(put_account.language collate "default", omitted), '_', '-'), '');
     given   text := nullif(btrim(nullif(put_account.given_name, omitted)), '');
@@ -6529,6 +6715,9 @@ begin
     if not found then
         return false;
     end if;
+    -- At REPEATABLE READ, a concurrent change of the account would miss this group's destinations. Now it fails, and is repeated.
+    update postrider_identity.accounts a set state = a.state
+     where a.id = member and exists (select from postrider_identity.scim_assignments s where s.group_id = joined);
     perform postrider_identity.provision(null, array[joined]);
     return true;
 end
@@ -6622,6 +6811,37 @@ begin
     end if;
     perform postrider_identity.provision(null, array[left_group]);
     return true;
+end
+$$;
+$text$;
+
+execute $text$-- The SCIM destinations that must hear of a change of an account or a group: those that get everyone, those that are assigned
+-- the group or one of the account's groups, and those that may have it. It reads no other destination.
+--
+-- At REPEATABLE READ, a transaction misses an assignment that an operator makes after its first statement, as it misses a new
+-- destination. A sync then finds the change.
+create or replace function postrider_identity.scim_destinations_of(subject uuid) returns uuid[]
+    language plpgsql stable set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
+as $$
+declare
+    for_everyone uuid[] := array(select d.id from postrider_identity.scim_destinations d where d.is_assigned = false);
+begin
+    -- A host with its own directory has no assignments, and may have no privileges on the tables below.
+    if not exists (select from postrider_identity.scim_destinations d where d.is_assigned = true) then
+        return for_everyone;
+    end if;
+    return for_everyone || array(
+        select a.destination_id from postrider_identity.scim_assignments a
+         where a.group_id = any (scim_destinations_of.subject || array(
+                   select m.group_id from postrider_identity.group_members m where m.account_id = scim_destinations_of.subject))
+         union all
+        -- The host may put the membership back before the group's attempt has seen it gone.
+        select m.destination_id from postrider_identity.scim_seen_members m where m.account_id = scim_destinations_of.subject
+         union all
+        select l.destination_id from postrider_identity.scim_links l where l.subject = scim_destinations_of.subject
+         union all
+        select c.destination_id from postrider_identity.scim_creations c where c.subject = scim_destinations_of.subject);
 end
 $$;
 $text$;
@@ -6817,151 +7037,9 @@ end
 $$;
 $text$;
 
-execute $text$-- A UUIDv7 (RFC 9562 5.7) for rows that a statement makes by the thousand: a version 4 with the milliseconds put over
--- its first 48 bits and two bits of its version set.
-create or replace function postrider_identity.uuid_v7() returns uuid
-    language sql volatile set search_path = pg_catalog, pg_temp
-as $$
-    select encode(
-        set_bit(set_bit(
-            overlay(uuid_send(gen_random_uuid())
-                    placing substring(int8send(floor(extract(epoch from clock_timestamp()) * 1000)::bigint) from 3)
-                    from 1 for 6),
-            52, 1), 53, 1),
-        'hex')::uuid
-$$;
-$text$;
-
-update postrider.compatibility set identity_functions = 22;
+update postrider.compatibility set identity_functions = 25;
 end if;
 
-    -- With more arguments, PostgreSQL creates a second function beside the first, and calls would be ambiguous. So the new one
-    -- takes over the name, the owner and the grants. This serves only the functions from before 0.3.0: a grant that names the
-    -- earlier types fails afterwards, so no function may gain an argument again.
-    for one in
-        select n.oid, n.signature, o.signature as earlier, o.is_open, p.proacl, pg_get_userbyid(p.proowner) as owner,
-               p.pronamespace::regnamespace as schema, n.name, format('%s_with_%s_arguments', n.name, p.pronargs) as renamed,
-               pg_get_function_arguments(p.oid) as arguments, pg_get_function_result(p.oid) as result,
-               (select string_agg('$' || nth, ', ' order by nth) from generate_series(1, p.pronargs) nth) as passed
-          from (select p.oid, p.proname::text as name,
-                pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)) as signature,
-                p.prosecdef as is_definer, p.prosecdef and p.prorettype <> 'pg_catalog.trigger'::pg_catalog.regtype as is_for_hosts,
-                -- The default comes first in the list. An operator's own grant to public comes after the owner's entry.
-                p.prosecdef and (p.proacl is null or p.proacl[1]::text like '=%') is true as is_open,
-                pg_catalog.pg_has_role(p.proowner, 'usage') as is_own,
-                p.prorettype = 'pg_catalog.trigger'::pg_catalog.regtype
-                    or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
-           from pg_catalog.pg_proc p
-           join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'detach_failure', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'set_subject', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'sends_current_state', 'wake_channel', 'without_content', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
-          order by signature) n
-          join (select p.oid, p.proname::text as name,
-                pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)) as signature,
-                p.prosecdef as is_definer, p.prosecdef and p.prorettype <> 'pg_catalog.trigger'::pg_catalog.regtype as is_for_hosts,
-                -- The default comes first in the list. An operator's own grant to public comes after the owner's entry.
-                p.prosecdef and (p.proacl is null or p.proacl[1]::text like '=%') is true as is_open,
-                pg_catalog.pg_has_role(p.proowner, 'usage') as is_own,
-                p.prorettype = 'pg_catalog.trigger'::pg_catalog.regtype
-                    or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
-           from pg_catalog.pg_proc p
-           join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'detach_failure', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'set_subject', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'sends_current_state', 'wake_channel', 'without_content', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
-          order by signature) o on starts_with(n.signature, left(o.signature, -1) || ',')
-          join pg_proc p on p.oid = o.oid
-         where n.oid <> all (existing)
-    loop
-        existing := existing || one.oid;
-        execute format('alter function %s owner to %I', one.signature, one.owner);
-        if not one.is_open then
-            for holder in
-                select case a.grantee when 0 then 'public' else pg_get_userbyid(a.grantee) end as role
-                  from pg_proc p, aclexplode(coalesce(p.proacl, acldefault('f', p.proowner))) a
-                 where p.oid = one.oid and a.grantee <> p.proowner
-            loop
-                execute format('revoke execute on function %s from %I', one.signature, holder.role);
-            end loop;
-        end if;
-        for holder in
-            select case a.grantee when 0 then 'public' else pg_get_userbyid(a.grantee) end as role, a.is_grantable
-              from aclexplode(one.proacl) a
-             where pg_get_userbyid(a.grantee) <> one.owner
-        loop
-            execute format('grant execute on function %s to %I %s', one.signature, holder.role,
-                           case when holder.is_grantable then 'with grant option' end);
-        end loop;
-        -- Dropping the earlier one would fail a statement that is calling it, and a view that names it.
-        if not exists (select from postrider.channels) and not exists (select from postrider.deliveries)
-           and not exists (select from pg_depend d where d.refobjid = one.earlier::regprocedure and d.deptype = 'n') then
-            execute format('drop function %s', one.earlier);
-        else
-            execute format('alter function %s rename to %I', one.earlier, one.renamed);
-            execute format(
-                'create or replace function %s.%I(%s) returns %s language plpgsql set search_path = pg_catalog, pg_temp as %L',
-                one.schema, one.renamed, one.arguments, one.result,
-                format('begin return %s.%I(%s); end', one.schema, one.name, one.passed));
-        end if;
-    end loop;
-
-    if is_older then
-execute $text$-- The new_id of 0.1.0 and 0.2.0, for statements that run during the upgrade and for a host's objects that depend on it.
-create or replace function postrider.new_id_in_plpgsql() returns uuid
-    language plpgsql volatile parallel safe set search_path = pg_catalog, pg_temp
-as $$
-begin
-    return postrider.new_id();
-end
-$$;
-$text$;
-grant execute on function postrider.new_id_in_plpgsql to public;
-execute $text$-- The send_mail of 0.2.0. A host's views and functions of that time call it under this name, and so do their dumps.
-create or replace function postrider.send_mail_with_17_arguments(
-    recipients  text[],
-    subject     text default null,
-    text        text default null,
-    html        text default null,
-    sender      text default null,
-    reply_to    text default null,
-    headers     jsonb default null,
-    template    text default null,
-    fields      jsonb default null,
-    language    text default null,
-    mime        bytea default null,
-    sealed      bytea default null,
-    max_age     interval default null,
-    dedup_key   text default null,
-    account     text default null,
-    delay       interval default interval '0',
-    traceparent text default null
-) returns uuid[]
-    language plpgsql volatile set search_path = pg_catalog, pg_temp
-as $$
-begin
-    return postrider.send_mail(
-        recipients, subject, text, html, sender, reply_to, headers, template, fields, language, mime, sealed,
-        max_age, dedup_key, account, delay, traceparent);
-end
-$$;
-$text$;
-grant execute on function postrider.send_mail_with_17_arguments to public;
-execute $text$-- The send_webhook of 0.2.0. A host's views and functions of that time call it under this name, and so do their dumps.
-create or replace function postrider.send_webhook_with_5_arguments(
-    owner       text,
-    type        text,
-    data        jsonb,
-    delay       interval default interval '0',
-    traceparent text default null
-) returns bigint
-    language plpgsql volatile set search_path = pg_catalog, pg_temp
-as $$
-begin
-    return postrider.send_webhook(
-        owner, type, data, delay, traceparent);
-end
-$$;
-$text$;
-grant execute on function postrider.send_webhook_with_5_arguments to public;
-
-    end if;
 declare
     one   record;
     given record;
@@ -6978,12 +7056,12 @@ begin
                 select case c.relkind when 'c' then 'type' else 'table' end,
                        pg_catalog.format('%I.%I', n.nspname, c.relname), c.relowner
                   from pg_catalog.pg_class c
-                 where c.relnamespace = n.oid and pg_catalog.format('%s.%s', n.nspname, c.relname) = any ('{postrider.events,postrider.deliveries,postrider.delivery_orderings,postrider.delivery_releases,postrider.compatibility,postrider.delivery_holds,postrider.delivery_lanes,postrider.channels,postrider.webhook_endpoints,postrider.owner_rates,postrider.channel_activity,postrider.replicas,postrider.erasures,postrider.api_tokens,postrider.api_requests,postrider.new_delivery,postrider.bodies,postrider.postponed_cancels,postrider.relay_budgets,postrider.operator_plans,postrider.delivery_wakes,postrider_identity.accounts,postrider_identity.sessions,postrider_identity.oidc_clients,postrider_identity.oidc_authorization_codes,postrider_identity.oidc_session_clients,postrider_identity.email_addresses,postrider_identity.recoveries,postrider_identity.announcements,postrider_identity.notifications,postrider_identity.notification_addressees,postrider_identity.email_preferences,postrider_identity.event_streams,postrider_identity.groups,postrider_identity.group_members,postrider_identity.scim_destinations,postrider_identity.scim_links,postrider_identity.scim_creations,postrider.queue_migrations,postrider.identity_migrations}')
+                 where c.relnamespace = n.oid and pg_catalog.format('%s.%s', n.nspname, c.relname) = any ('{postrider.events,postrider.deliveries,postrider.delivery_orderings,postrider.delivery_releases,postrider.compatibility,postrider.delivery_holds,postrider.delivery_lanes,postrider.channels,postrider.webhook_endpoints,postrider.owner_rates,postrider.channel_activity,postrider.replicas,postrider.erasures,postrider.api_tokens,postrider.api_requests,postrider.new_delivery,postrider.bodies,postrider.postponed_cancels,postrider.relay_budgets,postrider.operator_plans,postrider.delivery_wakes,postrider_identity.accounts,postrider_identity.sessions,postrider_identity.oidc_clients,postrider_identity.oidc_authorization_codes,postrider_identity.oidc_session_clients,postrider_identity.email_addresses,postrider_identity.recoveries,postrider_identity.announcements,postrider_identity.notifications,postrider_identity.notification_addressees,postrider_identity.email_preferences,postrider_identity.event_streams,postrider_identity.groups,postrider_identity.group_members,postrider_identity.scim_destinations,postrider_identity.scim_links,postrider_identity.scim_creations,postrider_identity.scim_assignments,postrider_identity.scim_seen_members,postrider.queue_migrations,postrider.identity_migrations}')
                  union all
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
                   from pg_catalog.pg_proc p
-                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,detach_failure,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_age_start,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,record_one,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,set_subject,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,call_with_json,call_with_texts,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,log_out_client_in_full,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,record_webhooks,send_mail,send_mail_in_full,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,has_content,index_key,key_of_mail,lane_state,mail_owner,make_delivery,new_id,periods,sends_current_state,wake_channel,without_content,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,send_email,tell_streams,uuid_v7,new_id_in_plpgsql,send_mail_with_17_arguments,send_webhook_with_5_arguments}')) as o (kind, name, holder)
+                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,detach_failure,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,enqueue_replacing_within,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_age_start,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,record_one,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,set_subject,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,call_with_json,call_with_texts,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,log_out_client_in_full,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,record_webhooks,send_mail,send_mail_in_full,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,has_content,index_key,key_of_mail,lane_state,mail_owner,make_delivery,new_id,periods,sends_current_state,wake_channel,without_content,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,scim_destinations_of,send_email,tell_streams}')) as o (kind, name, holder)
  where d.oid = pg_catalog.to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
    -- A role without the owner's privileges cannot have migrated, so it got its objects on purpose.
    and o.holder <> d.relowner and pg_catalog.pg_has_role(o.holder, d.relowner, 'usage')
@@ -7015,7 +7093,7 @@ end;
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'detach_failure', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'set_subject', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'sends_current_state', 'wake_channel', 'without_content', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'send_email', 'tell_streams', 'uuid_v7')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'detach_failure', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'enqueue_replacing_within', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'set_subject', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'sends_current_state', 'wake_channel', 'without_content', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'scim_destinations_of', 'send_email', 'tell_streams')
           order by signature) f
           left join (values ('erase', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('log_out_client', 'insert', array['postrider.deliveries']), ('put_account', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('put_group', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('put_member', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('remove_account', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('remove_group', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('remove_member', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('results', 'select', array['postrider.deliveries'])) as r (name, privilege, tables) on r.name = f.name
          where f.is_own
@@ -7049,86 +7127,6 @@ end;
     end loop;
 end;
 
-
-    -- Logins must not wait for the locks above while this waits for another one.
-    if to_lock = '{}' or 'postrider.deliveries' = any (to_lock) then
-declare
-    retired constant text[] := array(
-        select i.name from unnest('{postrider.deliveries_about_streams,postrider.deliveries_by_message_id,postrider.deliveries_by_recipient,postrider.deliveries_by_reference,postrider.deliveries_in_stream_order,postrider.deliveries_log,postrider.deliveries_of_announcements,postrider.deliveries_of_scim,postrider.deliveries_pending_by_recipient,postrider.deliveries_pending_by_reference,postrider.deliveries_succeeded_by_owner,postrider.deliveries_to_fetch_of_streams}'::text[]) as i (name) join pg_class c on c.oid = to_regclass(i.name)
-         where pg_has_role(c.relowner, 'usage'));
-begin
-    if retired <> '{}' then
-        -- Later releases report their actors.
-        if not exists (select from postrider.replicas r where r.actors is null and r.seen_at > now() - interval '1 minute') then
-declare
-    tables constant regclass[] := array(
-        select c.oid
-          from pg_class c
-         where c.oid in (select coalesce(i.indrelid, to_regclass(r.name))
-                           from unnest(retired) as r (name)
-                           left join pg_index i on i.indexrelid = to_regclass(r.name))
-         order by array_position(array['accounts', 'sessions', 'email_addresses', 'groups', 'group_members', 'oidc_clients', 'event_streams', 'scim_destinations', 'webhook_endpoints', 'replicas', 'channels', 'events', 'delivery_orderings', 'deliveries'], c.relname::text), c.relname);
-    here         constant oid := (select d.oid from pg_database d where d.datname = current_database());
-    before       constant text := current_setting('lock_timeout');
-    deadline     constant timestamptz := clock_timestamp() + interval '2 s';
-    -- A login looks for a deadlock only after this timeout, and by then we have given way.
-    check_after  constant interval := current_setting('deadlock_timeout');
-    longest_try  constant interval := least(interval '500 ms', check_after / 2);
-    try          interval := least(interval '50 ms', longest_try);
-    give_way_at  timestamptz;
-    transactions text[];
-    backends     integer[];
-    one          regclass;
-begin
-    while tables <> '{}' loop
-        -- Logins would queue behind a request for the lock. So first outlast the transactions that use the tables now.
-        transactions := null;
-        loop
-            select array_agg(l.virtualtransaction), array_agg(distinct l.pid) into transactions, backends
-              from pg_locks l
-             where l.database = here and l.relation = any (tables::oid[]) and l.granted
-               and l.pid is distinct from pg_backend_pid() and l.mode not in ('ShareUpdateExclusiveLock', 'SIReadLock')
-               and (transactions is null or l.virtualtransaction = any (transactions));
-            if exists (select from unnest(backends) as b (pid) where pg_backend_pid() = any (pg_blocking_pids(b.pid))) then
-                raise exception 'postrider: cannot lock %, because a transaction that uses it waits for a lock that this one took earlier. Run this in a transaction of its own',
-                    array_to_string(tables, ', ') using errcode = 'object_in_use';
-            elsif clock_timestamp() > deadline then
-                raise exception 'postrider: cannot lock % without holding up logins, because it is in use by %',
-                    array_to_string(tables, ', '),
-                    coalesce('backend ' || array_to_string(backends, ', ', 'none (a prepared transaction)'), 'a vacuum or slow transactions')
-                    using errcode = 'lock_not_available', hint = 'Try again when that has ended.';
-            end if;
-            exit when transactions is null;
-            perform pg_sleep(0.02);
-        end loop;
-        begin
-            -- No login waits for this mode. Autovacuum gives way to it, but only when the server looks for a deadlock.
-            perform set_config('lock_timeout', ceil(extract(epoch from check_after) * 1000 + 1000)::text, true);
-            execute format('lock table %s in share update exclusive mode', array_to_string(tables, ', '));
-            give_way_at := clock_timestamp() + try;
-            foreach one in array tables loop
-                perform set_config('lock_timeout', greatest(1, ceil(extract(epoch from give_way_at - clock_timestamp()) * 1000))::text, true);
-                execute format('lock table %s in access exclusive mode', one);
-            end loop;
-            exit;
-        exception when lock_not_available or deadlock_detected then
-            -- The locks of this try are released. Let the logins that waited catch up.
-            perform pg_sleep(extract(epoch from try));
-            try := least(try * 3, longest_try);
-        end;
-    end loop;
-    perform set_config('lock_timeout', before, true);
-end;
-
-            -- Another process may have dropped them meanwhile.
-            execute 'drop index if exists ' || array_to_string(retired, ', ');
-        end if;
-    end if;
-exception when lock_not_available or object_in_use or read_only_sql_transaction then
-    null; -- They only slow down writes, so they can wait for the next call.
-end;
-
-    end if;
 end
 $postrider$;
 
