@@ -1,31 +1,40 @@
 # The benchmarks. benches/README.md describes them.
 
 .PHONY: bench measured-program capacity history large-mail mail-api limited-relay distant-database scim-sync search build-benches
-.PHONY: short-tokens blocked-bulk small-machine figures instructions
+.PHONY: short-tokens blocked-bulk small-machine figures counts instructions
 
-# bench prints the figures of README.md and docs/scaling.md. It needs two cores that do nothing else. Its case `instructions` is the
-# target of that name, and comes last, because it can fail.
+# bench prints the figures of README.md and docs/scaling.md. It needs two cores that do nothing else. Its cases `counts` and
+# `instructions` are the targets of those names, and come last, because they can fail.
 BENCH = $(CARGO) bench $(CARGO_FLAGS) --workspace --bench figures
 COMMA = ,
 CASES = $(subst $(COMMA), ,$(ONLY))
-TIMED_CASES = $(subst $() ,$(COMMA),$(filter-out instructions,$(CASES)))
+COUNTED = counts instructions
+COUNTED_CASES = $(filter $(or $(CASES),$(COUNTED)),$(COUNTED))
+TIMED_CASES = $(subst $() ,$(COMMA),$(filter-out $(COUNTED),$(CASES)))
 ## Measure: Compare with graphile-worker and bare SQL, for over half an hour. ONLY=live,one_key chooses cases, and ROUNDS=1
 ## SCALE=0.1 is a quick look.
 bench: $(if $(ONLY),$(if $(TIMED_CASES),figures),figures)
-	@$(if $(filter instructions,$(or $(CASES),instructions)),$(MAKE) --no-print-directory instructions ONLY=)
+	@$(if $(COUNTED_CASES),$(MAKE) --no-print-directory --keep-going $(COUNTED_CASES) ONLY= SCALE=)
 
 ## Part of bench.
 figures: prerequisites
-	@scripts/install-bench-peers.sh "$(ONLY)"
+	@scripts/install/bench-peers.sh "$(ONLY)"
 	$(BENCH) --no-run
 	PATH="$$(scripts/find-postgres.sh):$$PATH" POSTRIDER_PG_DURABLE=yes POSTRIDER_BENCH_ONLY="$(TIMED_CASES)" \
 		POSTRIDER_BENCH_SCALE="$(SCALE)" POSTRIDER_BENCH_ROUNDS="$(ROUNDS)" \
 		scripts/with-postgres.sh $(BENCH) --quiet
 
+## Measure: Count the statements and buffers of each command, route and page on two sizes, and fail if they grow too much.
+## ONLY=commands,routes chooses parts, SCALE=4 multiplies both sizes, and PROGRAM=FILE replaces the debug build.
+counts: prerequisites
+	$(if $(PROGRAM),,$(BUILD_PROGRAM))
+	@PYTHONPATH=benches:benches/capacity POSTRIDER_PG_STATEMENTS=yes $(WITH_POSTGRES) python3 -B benches/counts/run.py \
+		$(or $(PROGRAM),$(DEMO_PROGRAM)) $(if $(ONLY),--only $(ONLY)) $(if $(SCALE),--scale $(SCALE))
+
 ## Measure: Count PostgreSQL's instructions for recording and sending, and fail above their bounds. The machine may be busy.
 ## ONLY=webhook,logout chooses rows, and PROGRAM=FILE replaces the debug build.
 instructions: prerequisites
-	@scripts/install-bench-peers.sh instructions
+	@scripts/install/bench-peers.sh instructions
 	$(if $(PROGRAM),,$(BUILD_PROGRAM))
 	@PYTHONPATH=benches:benches/capacity:packaging/python target/bench-python/bin/python benches/instructions/run.py \
 		$(or $(PROGRAM),$(DEMO_PROGRAM)) $(if $(ONLY),--only $(ONLY))

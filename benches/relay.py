@@ -28,6 +28,7 @@ class Relay:
     hangs_up: bool = False
     # The time at which the relay accepted each message, by the part before the @ of its recipient.
     arrivals: dict[str, float] = field(default_factory=dict)
+    last_message: bytes = b""
     refusals: int = 0
     open: int = 0
     busy: int = 0
@@ -65,7 +66,7 @@ class Relay:
                 reply = b"235 ok\r\n" if self.accepts_login(line) else self.refuse(b"535 5.7.3 no\r\n")
             elif line.startswith("DATA"):
                 writer.write(b"354 go on\r\n")
-                await reader.readuntil(b"\r\n.\r\n")
+                self.last_message = await reader.readuntil(b"\r\n.\r\n")
                 reply = await self.take(recipient)
             writer.write(reply)
             if self.hangs_up and line.startswith("DATA"):

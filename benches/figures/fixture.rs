@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 use std::ops::Range;
 use std::time::Duration;
 
-use postrider::channels::webhook::{NewEndpoint, add_endpoint};
 use postrider::identity::{NewClient, register_client};
 use postrider::keys::signing::SigningAlgorithm;
 use postrider::local::mailbox::Mailbox;
@@ -68,7 +67,7 @@ impl ServeFixture {
         let (signing, key) = (scratch.arg("signing.pem"), scratch.arg("key"));
         let algorithm = if let Message::Logout(algorithm) = message { algorithm } else { SigningAlgorithm::Es256 };
         run(&["keys", "generate", "--algorithm", &algorithm.to_string(), &signing]).await.ok();
-        run(&["keys", "generate-link-key", &key]).await.ok();
+        run(&["keys", "generate-secret", &key]).await.ok();
         let flags = [
             ["--database-url", &database.url()],
             ["--issuer", "https://idp.example"],
@@ -111,12 +110,7 @@ impl ServeFixture {
         for number in numbers {
             let (id, url) = (&number.to_string(), &self.listening.endpoint(kind, number));
             match self.message {
-                Message::Webhook => {
-                    let event_types = &["*".to_owned()];
-                    let new =
-                        NewEndpoint { owner: id, url, event_types, description: "", is_ordered, per_second: None };
-                    add_endpoint(connection, &new, &policy).await.unwrap();
-                }
+                Message::Webhook => support::receivers::add_endpoint(connection, id, url, is_ordered).await,
                 Message::Logout(algorithm) => {
                     let backchannel_logout_uri = Some(url.as_str());
                     let new = NewClient { id, name: id, backchannel_logout_uri, session_required: false, algorithm };

@@ -6,9 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use postrider::channels::Webhook;
-use postrider::channels::mail::links::LinkKey;
-use postrider::channels::webhook::{NewEndpoint, WebhookKey, add_endpoint};
-use postrider::outbound::AddressPolicy;
+use postrider::channels::webhook::WebhookKey;
+use postrider::keys::link_key::LinkKey;
 use postrider::{Channel, Channels, Subsystem, SubsystemConfig};
 use postrider_actors::{ChildId, SenderIndex};
 use tokio::task::JoinSet;
@@ -70,12 +69,10 @@ pub async fn run(settings: &Settings, report: &mut Report) {
 async fn prepare(listening: &Listening) -> TestDatabase {
     let database = rows::database(&[]).await;
     let mut connection = database.connect().await;
-    let policy = AddressPolicy::allowing_networks_for_tests_and_demos(vec!["127.0.0.0/8".parse().unwrap()]);
     for number in 0..ENDPOINTS {
         let (owner, url) = (&number.to_string(), &listening.endpoint(Kind::Slow, number.into()));
-        let (event_types, is_ordered) = (&["*".to_owned()], number % 5 == 0);
-        let new = NewEndpoint { owner, url, event_types, description: "", is_ordered, per_second: None };
-        add_endpoint(&mut connection, &new, &policy).await.unwrap();
+        let is_ordered = number % 5 == 0;
+        support::receivers::add_endpoint(&mut connection, owner, url, is_ordered).await;
     }
     let log = "create unlogged table public.claims (id uuid, at bigint);
                create function public.note_claim() returns trigger language plpgsql as $$ begin

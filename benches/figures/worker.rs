@@ -74,7 +74,7 @@ impl Orders {
 
     pub fn policies(&self) -> Vec<ChannelPolicy> {
         let names = (0..self.channels).map(|number| format!("{CHANNEL}{number}"));
-        let policy = |name: String| ChannelPolicy { name: name.parse().unwrap(), max_age: Measured::MAX_AGE };
+        let policy = |name: String| ChannelPolicy::new(name.parse().unwrap(), Measured::MAX_AGE);
         names.map(policy).collect()
     }
 

@@ -19,8 +19,9 @@ BOUNDS: dict[str, dict[str, float]] = {
     "package-reset": {"warm": 1.77, "first": 1.94},
     "two-endpoints": {"warm": 1.68, "first": 1.73},
     "two-recipients": {"warm": 2.32, "first": 2.3},
-    "send-1-webhook": {"find": 0.46, "claim": 1.98, "outcome": 1.12},
+    "send-1-webhook": {"find": 0.52, "claim": 1.80, "outcome": 1.19},
     "send-100-webhooks": {"find": 2.2, "claim": 17.9, "outcome": 14.4},
-    "send-1-mail": {"claim": 1.90, "outcome": 1.28},
+    "send-1-ordered": {"handover": 3.25},
+    "send-1-mail": {"claim": 1.90, "outcome": 1.35},
     "send-100-mails": {"claim": 18.6, "outcome": 21.3},
 }

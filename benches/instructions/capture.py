@@ -62,12 +62,13 @@ class Replica:
     def capture(self, kind: str) -> Statements:
         single, delivery = self._capture_claim(kind, 1)
         outcome = next(each for each in reversed(self.tap.statements) if each.was_given(delivery.id.bytes))
-        batch, _ = self._capture_claim(kind, BATCH)
+        # A claim takes only the first delivery of an ordering key.
+        batch = single if kind == "ordered" else self._capture_claim(kind, BATCH)[0]
         return Statements(single, batch, outcome, delivery.id)
 
     def _capture_claim(self, kind: str, size: int) -> tuple[Claim, Delivery]:
         """Tries again if a poll or a busy machine has made the claim take an unusual way."""
-        needs_find = kind == "webhook" and size > 1
+        needs_find = kind != "mail"
         for _ in range(MAX_TRIES):
             deliveries = self._send(kind, size)
             claim = claim_of(deliveries, list(self.tap.statements))

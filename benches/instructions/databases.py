@@ -11,11 +11,12 @@ PEER = "peer"
 HERE = Path(__file__).resolve().parent
 PEER_PROGRAM = HERE.parents[1] / "target/bench-peers/node_modules/graphile-worker/dist/cli.js"
 HISTORY = (HERE.parent / "history" / "load.sql", HERE / "history.sql")
-# Each customer has one endpoint, except `twins`.
+# Each customer has one endpoint, except `twins`. Only that of `ordered` keeps the order.
 ENDPOINTS = """
-    insert into postrider.webhook_endpoints (id, owner, url, event_types)
-    select md5(n::text)::uuid, case when n < 200 then 'customer-' || n else 'twins' end, %s || '/' || n, array['*']
-      from generate_series(0, 201) as n"""
+    insert into postrider.webhook_endpoints (id, owner, url, event_types, is_ordered)
+    select md5(n::text)::uuid, case when n < 200 then 'customer-' || n when n < 202 then 'twins' else 'ordered' end,
+           %s || '/' || n, array['*'], n = 202
+      from generate_series(0, 202) as n"""
 
 
 def run_command(*command: str | Path, env: dict[str, str] | None = None) -> None:

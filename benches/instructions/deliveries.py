@@ -6,9 +6,10 @@ from uuid import UUID
 from psycopg import Connection
 
 BATCH = 100
-# Each call records one delivery, for owner number `n`. No recipient has had mail before.
+# Each call records one delivery, for owner number `n` or the ordered endpoint. No recipient has had mail before.
 RECORD = {
     "webhook": """postrider.send_webhook('customer-' || n, 'user.updated', '{"user": 12}')""",
+    "ordered": """postrider.send_webhook('ordered', 'user.updated', '{"user": 12}')""",
     "mail": "postrider.send_mail(array[gen_random_uuid() || '@rcpt.example'], 'Welcome', 'Your account is ready.')",
 }
 

@@ -21,13 +21,14 @@ from databases import OURS, PEER, create_databases
 from deliveries import BATCH
 from postgres import Postgres
 from recording import CallCounter
-from sending import count_sending
+from sending import count_handover, count_sending
 from tap import Tap
 
 # The kind and the number of deliveries.
 SENDING = {
     "send-1-webhook": ("webhook", 1),
     "send-100-webhooks": ("webhook", BATCH),
+    "send-1-ordered": ("ordered", 1),
     "send-1-mail": ("mail", 1),
     "send-100-mails": ("mail", BATCH),
 }
@@ -96,8 +97,12 @@ def count_rows(postgres: Postgres, rows: list[str], statements: dict[str, Statem
     for row in filter(SENDING.__contains__, rows):
         kind, size = SENDING[row]
         with postgres.connect(OURS) as host:
-            for step, instructions in count_sending(postgres, host, kind, size, statements[kind]).items():
-                yield Count(row, step, instructions, unit)
+            if kind == "ordered":
+                counts = count_handover(postgres, host, statements[kind])
+            else:
+                counts = count_sending(postgres, host, kind, size, statements[kind])
+        for step, instructions in counts.items():
+            yield Count(row, step, instructions, unit)
 
     calls = {row: call for row, call in CALLS.items() if row in rows}
     counter.fill_buffers(OURS, [call.record for call in calls.values()])

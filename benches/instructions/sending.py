@@ -83,8 +83,7 @@ def outcome_for(leases: list[tuple[UUID, UUID]], statements: Statements) -> list
 def count_sending(postgres: Postgres, host: Connection, kind: str, size: int, statements: Statements) -> dict[str, int]:
     """The counts have the keys `claim` and `outcome`, and `find` if the channel's owners take turns."""
     claim = statements.single if size == 1 else statements.batch
-    # A single delivery needs `Find` only in a busy channel, which runs the same statement as for a batch.
-    find = statements.batch.find
+    find = claim.find
     counts = defaultdict(list)
 
     with ExitStack() as ends:
@@ -106,3 +105,21 @@ def count_sending(postgres: Postgres, host: Connection, kind: str, size: int, st
                 sys.exit(f"The repeated outcome did not store the success of each {kind}.")
 
     return {step: min(rounds) for step, rounds in counts.items()}
+
+
+def count_handover(postgres: Postgres, host: Connection, statements: Statements) -> dict[str, int]:
+    """Counts the outcome of an ordered webhook, which also claims the next one."""
+    deliveries = record_deliveries(host, "ordered", ROUNDS + 1)
+    ids = [delivery.id for delivery in deliveries]
+    counts = []
+
+    with closing(Replay(postgres, statements.single.lease)) as claiming:
+        claiming.count(statements.single.lease.execution)
+    with closing(Replay(postgres, statements.outcome)) as storing:
+        for _ in deliveries:
+            counts.append(storing.count(outcome_for(host.execute(LEASES, [ids]).fetchall(), statements)))
+
+    if not have_succeeded(host, deliveries):
+        sys.exit("The repeated outcome did not hand each ordered webhook's slot over to the next.")
+    # The last one has no successor.
+    return {"handover": min(counts[:-1])}
