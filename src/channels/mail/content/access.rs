@@ -59,7 +59,7 @@ impl TemplateData for AccountSecured {
         let Self { handle, at, done, page } = self;
         let sentences = done.iter().map(|step| describe_step(*step));
         TemplateVariables::default()
-            .with_line("handle", handle)
+            .with_name("handle", handle)
             .with_time("at", *at)
             .with_lines("done", sentences)
             .with_link("page", page)
@@ -81,7 +81,7 @@ impl TemplateData for AccountSecured {
 impl TemplateData for AccountRecovered {
     fn variables(&self) -> TemplateVariables {
         let Self { handle, at, page, undo } = self;
-        let variables = TemplateVariables::default().with_line("handle", handle).with_time("at", *at);
+        let variables = TemplateVariables::default().with_name("handle", handle).with_time("at", *at);
         variables.with_link("page", page).with_optional_link("undo", undo.as_deref())
     }
 

@@ -149,7 +149,7 @@ pub(super) fn parse_built_in_content(
     }
 }
 
-/// Removes controls from every text in the fields of an operator's template.
+/// Removes controls, but no direction marks, from every text in the fields of an operator's template.
 fn sanitize_strings(value: &mut Value) {
     match value {
         Value::String(text) => *text = sanitize::clean_text(text),

@@ -38,7 +38,7 @@ impl TemplateData for Alert {
     fn variables(&self) -> TemplateVariables {
         let Self { handle, title, text, page, alerts } = self;
         let variables =
-            TemplateVariables::default().with_line("handle", handle).with_line("title", title).with_text("text", text);
+            TemplateVariables::default().with_name("handle", handle).with_line("title", title).with_text("text", text);
         variables.with_link("page", page).with_optional_link("alerts", alerts.as_deref())
     }
 
@@ -61,8 +61,8 @@ impl TemplateData for Alert {
 impl TemplateData for Announcement {
     fn variables(&self) -> TemplateVariables {
         let Self { handle, subject, text, page, unsubscribe } = self;
-        let variables = TemplateVariables::default().with_line("handle", handle);
-        let variables = variables.with_admin_line("subject", subject).with_admin_text("text", text);
+        let variables = TemplateVariables::default().with_name("handle", handle);
+        let variables = variables.with_line("subject", subject).with_text("text", text);
         variables.with_link_or_empty("page", page).with_optional_link("unsubscribe", unsubscribe.as_deref())
     }
 

@@ -27,7 +27,7 @@ pub struct RecoveryLink {
 impl TemplateData for VerificationLink {
     fn variables(&self) -> TemplateVariables {
         let Self { handle, link } = self;
-        TemplateVariables::default().with_line("handle", handle).with_link("link", link)
+        TemplateVariables::default().with_name("handle", handle).with_link("link", link)
     }
 
     fn samples() -> Vec<Self> {
@@ -39,7 +39,7 @@ impl TemplateData for RecoveryLink {
     fn variables(&self) -> TemplateVariables {
         let Self { handle, link, expires_at } = self;
         TemplateVariables::default()
-            .with_line("handle", handle)
+            .with_name("handle", handle)
             .with_link("link", link)
             .with_time("expires_at", *expires_at)
     }

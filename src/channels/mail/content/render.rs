@@ -100,7 +100,7 @@ impl Renderer {
 
     /// Checks the templates and uses them.
     pub(super) fn from_sources(letterhead: &Letterhead, sources: &TemplateSources<'_>) -> Result<Self, TemplateError> {
-        let service = sanitize::clean_line(&letterhead.service);
+        let service = sanitize::clean_name(&letterhead.service);
         if service.is_empty() || !is_link(&letterhead.home) {
             return Err(TemplateError::Letterhead);
         }
@@ -228,9 +228,9 @@ impl Renderer {
     ) -> Option<Rendered> {
         let mut letter = json!({ "service": self.service, "home": self.home });
         text_values.insert(LETTERHEAD_VARIABLE.to_owned(), letter.clone());
-        // The values are clean already. Keep the direction marks of an administrator's text.
+        // The values are clean already. Keep their direction marks.
         let subject =
-            sanitize::clean_admin_line(&registries.text.render(&subject_template_name(name), &text_values).ok()?);
+            sanitize::clean_line(&registries.text.render(&subject_template_name(name), &text_values).ok()?);
         let text = wrap::wrap(&registries.text.render(name, &text_values).ok()?);
         letter["subject"] = json!(subject);
         html_values.insert(LETTERHEAD_VARIABLE.to_owned(), letter);

@@ -42,8 +42,8 @@ macro_rules! impl_template_data {
         impl TemplateData for $content {
             fn variables(&self) -> TemplateVariables {
                 let Self { handle, at, page, $($word)? } = self;
-                let variables = TemplateVariables::default().with_line("handle", handle).with_time("at", *at);
-                variables $(.with_line(stringify!($word), $word))? .with_link("page", page)
+                let variables = TemplateVariables::default().with_name("handle", handle).with_time("at", *at);
+                variables $(.with_name(stringify!($word), $word))? .with_link("page", page)
             }
 
             fn samples() -> Vec<Self> {
@@ -71,6 +71,11 @@ pub(super) struct TemplateVariables {
 }
 
 impl TemplateVariables {
+    /// A name that anyone may have chosen.
+    pub(super) fn with_name(self, name: &'static str, value: &str) -> Self {
+        self.with_variable(name, VariableKind::Line, false, sanitize::clean_name(value).into())
+    }
+
     pub(super) fn with_line(self, name: &'static str, line: &str) -> Self {
         self.with_variable(name, VariableKind::Line, false, sanitize::clean_line(line).into())
     }
@@ -81,16 +86,6 @@ impl TemplateVariables {
 
     pub(super) fn with_text(self, name: &'static str, text: &str) -> Self {
         self.with_variable(name, VariableKind::Text, false, sanitize::clean_text(text).into())
-    }
-
-    /// A text of one line by an administrator.
-    pub(super) fn with_admin_line(self, name: &'static str, line: &str) -> Self {
-        self.with_variable(name, VariableKind::Line, false, sanitize::clean_admin_line(line).into())
-    }
-
-    /// A text of many lines by an administrator.
-    pub(super) fn with_admin_text(self, name: &'static str, text: &str) -> Self {
-        self.with_variable(name, VariableKind::Text, false, sanitize::clean_admin_text(text).into())
     }
 
     pub(super) fn with_time(self, name: &'static str, time: DateTime<Utc>) -> Self {

@@ -42,16 +42,26 @@ fn an_announcement_in_hebrew_keeps_its_direction_marks_and_runs_from_right_to_le
 }
 
 #[test]
-fn a_name_and_an_alert_lose_their_direction_marks() {
+fn a_name_loses_its_direction_marks() {
     let hostile = "a\u{200f}\u{2067}b\u{2069}\u{202e}c";
     let page = "https://id.example.com/inbox/1".to_owned();
-    let alert = Alert { handle: hostile.into(), title: hostile.into(), text: hostile.into(), page, alerts: None };
+    let alert = Alert { handle: hostile.into(), title: "x".into(), text: "x".into(), page, alerts: None };
     let handle = Announcement { handle: hostile.into(), ..announcement("x") };
     for content in [alert.into(), handle.into(), passkey(hostile)] {
         let rendered = renderer().render(&content).unwrap();
         let all = rendered.subject + &rendered.text + &rendered.html;
         assert!(all.contains("abc") && !all.contains(['\u{200f}', '\u{2067}', '\u{2069}', '\u{202e}']), "{all}");
     }
+}
+
+#[test]
+fn an_alert_keeps_the_direction_of_a_number_and_no_override() {
+    let (written, kept) = ("קוד \u{2066}493 817\u{2069}\u{202e}!", "קוד \u{2066}493 817\u{2069}!");
+    let page = "https://id.example.com/inbox/1".to_owned();
+    let alert = Alert { handle: "ada".into(), title: written.into(), text: written.into(), page, alerts: None };
+    let rendered = renderer().render(&alert.into()).unwrap();
+    assert_eq!(rendered.subject, kept);
+    assert!(rendered.text.contains(&format!("{kept}\n\n{kept}\n")), "{}", rendered.text);
 }
 
 #[test]
