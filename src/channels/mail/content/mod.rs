@@ -36,6 +36,7 @@
 mod access;
 mod addresses;
 mod check;
+mod empty_lines;
 mod error;
 mod escape;
 mod field_schema;
@@ -51,7 +52,6 @@ mod render;
 mod sanitize;
 mod templates;
 mod variables;
-mod wrap;
 
 use std::fmt;
 

@@ -7,6 +7,7 @@ use chrono::{DateTime, Utc};
 use handlebars::{Handlebars, no_escape};
 use serde_json::{Map, Value, json};
 
+use super::empty_lines::collapse_empty_lines;
 use super::error::{RenderError, TemplateError};
 use super::escape::{self, encode_queries};
 use super::folder::TemplateFolder;
@@ -14,7 +15,7 @@ use super::templates::{
     ParsedTemplate, ParsedTextTemplate, SUBJECT_SUFFIX, TemplateSources, embedded_sources, file_name,
 };
 use super::variables::{TemplateFormat, is_link};
-use super::{Content, FieldValues, check, fields, lists, sanitize, wrap};
+use super::{Content, FieldValues, check, fields, lists, sanitize};
 
 /// The service that the e-mails come from.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,7 +31,7 @@ pub struct Letterhead {
 pub struct Rendered {
     /// The subject: one line without controls.
     pub subject: String,
-    /// The text in lines of at most 72 characters. Only a line with a longer word is longer.
+    /// The plain text. Its lines are not wrapped.
     pub text: String,
     /// The HTML page. Empty if an operator's e-mail has only a text.
     pub html: String,
@@ -231,7 +232,7 @@ impl Renderer {
         // The values are clean already. Keep their direction marks.
         let subject =
             sanitize::clean_line(&registries.text.render(&subject_template_name(name), &text_values).ok()?);
-        let text = wrap::wrap(&registries.text.render(name, &text_values).ok()?);
+        let text = collapse_empty_lines(&registries.text.render(name, &text_values).ok()?);
         letter["subject"] = json!(subject);
         html_values.insert(LETTERHEAD_VARIABLE.to_owned(), letter);
         let html = registries.html.has_template(name).then(|| registries.html.render(name, &html_values));

@@ -78,20 +78,16 @@ fn a_recovery_mail_renders_the_expected_subject_and_text() {
     let text = "\
 Hello ada,
 
-Someone asked to recover your account because they can no longer sign
-in. If this was you, open this page:
+Someone asked to recover your account because they can no longer sign in. If this was you, open this page:
 
 https://id.example.com/r#x
 
-The link works once, until 3 February 2026 at 04:05 UTC. Anyone who has
-it can get into your account, so do not share it. We will never ask you
-for it.
+The link works once, until 3 February 2026 at 04:05 UTC. Anyone who has it can get into your account, so do not share it. \
+We will never ask you for it.
 
-If this was not you, ignore this e-mail. Nobody can get in without the
-link, and nothing changes.
+If this was not you, ignore this e-mail. Nobody can get in without the link, and nothing changes.
 
-Example ID sent this because someone asked to recover the account that
-has this address. Help:
+Example ID sent this because someone asked to recover the account that has this address. Help:
 
 https://id.example.com/
 ";
@@ -99,12 +95,9 @@ https://id.example.com/
 }
 
 #[test]
-fn prose_is_wrapped_and_links_stand_alone() {
+fn links_stand_alone() {
     for (content, rendered) in rendered() {
         let (name, lines) = (content.name(), rendered.text.lines().collect::<Vec<_>>());
-        for line in lines.iter().filter(|line| !line.starts_with("https://")) {
-            assert!(line.chars().count() <= 72, "{name}: {line}");
-        }
         for url in urls(&rendered.text).into_iter().filter(|url| !url.starts_with("https://status.")) {
             let alone = |at: &usize| lines[*at] == url && lines[at - 1].is_empty();
             let at = (1..lines.len()).find(alone).unwrap_or_else(|| panic!("{name}: {url} does not stand alone"));

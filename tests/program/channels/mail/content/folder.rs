@@ -131,6 +131,15 @@ fn previewed(files: &[(&str, &str)], language: &str) -> Rendered {
 }
 
 #[test]
+fn a_template_and_its_fields_arrive_as_they_were_written() {
+    let sentence = "הקוד שלך לחנות של הטחנה הישנה ושל המאפייה שלה, שתקף לעשר דקות, הוא";
+    let text = format!("Subject: Code\n\n{sentence} {{{{code}}}}\n-- \nThe mill\n");
+    let example = r#"{"code": "\u2066493 817\u2069"}"#;
+    let rendered = previewed(&[("welcome.txt.hbs", &text), ("welcome.json", example)], "");
+    assert_eq!(rendered.text, format!("{sentence} \u{2066}493 817\u{2069}\n-- \nThe mill\n"));
+}
+
+#[test]
 fn a_field_in_a_link_arrives_as_it_was_passed() {
     for (template, value, expected) in [
         ("{{x}}", "https://a.example/?b=c&d=e", "https://a.example/?b=c&d=e"),
