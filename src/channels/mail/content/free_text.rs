@@ -26,7 +26,7 @@ pub struct Announcement {
     pub handle: String,
     /// The subject.
     pub subject: String,
-    /// The text: plain, in paragraphs. Line breaks are kept, and simple https links become links in HTML.
+    /// The text: plain, in paragraphs. Line breaks are kept, and http and https links become links in HTML.
     pub text: String,
     /// The URL of the notification's page. It is empty if the service has no inbox.
     pub page: String,

@@ -52,6 +52,7 @@ mod render;
 mod sanitize;
 mod templates;
 mod variables;
+mod written_links;
 
 use std::fmt;
 
