@@ -15,7 +15,8 @@ pub enum TemplateError {
     },
     /// The first line of a text does not begin with `Subject:`, or no empty line and text follow it.
     #[error(
-        "{template} must begin with the subject and an empty line: write `Subject: Welcome`, an empty line, and the text"
+        "{template} must begin with the subject and an empty line: write `Subject: Welcome`, an empty line, and the text, \
+         and put no comment or invisible mark before them"
     )]
     Subject {
         /// The template.

@@ -27,6 +27,8 @@ pub(super) struct TemplateWalker<'a> {
     pub(super) included: BTreeSet<String>,
     /// The files that have words of their own, which a translation must replace.
     pub(super) translatable: BTreeSet<String>,
+    /// The files that show the content of the block that includes them.
+    layouts: BTreeSet<String>,
     /// The variables that a surrounding condition has checked to be there.
     guards: Vec<String>,
     /// The e-mail, if an operator's templates take part in it. Errors then name the line, and a field may stand in any
@@ -95,6 +97,7 @@ impl<'a> TemplateWalker<'a> {
             used: UsedVariables::default(),
             included: BTreeSet::default(),
             translatable: BTreeSet::default(),
+            layouts: BTreeSet::default(),
             guards: Vec::new(),
             custom_mail: None,
             schema: None,
@@ -258,8 +261,10 @@ impl<'a> TemplateWalker<'a> {
         }
         if name == PARTIAL_BLOCK {
             let Some((block, within)) = at.block else { return Err(at.unsupported_error(PARTIAL_BLOCK)) };
+            self.layouts.insert(at.within.file.clone());
             return self.walk_elements(block, WalkPosition { block: None, within, depth: at.depth + 1, ..at });
         }
+
         let Some(part) = self.partials.get(name) else {
             return Err(TemplateError::UnknownPartial { template: at.file.to_owned(), partial: name.to_owned() });
         };
@@ -269,10 +274,18 @@ impl<'a> TemplateWalker<'a> {
             .with_arguments(arguments)
             .ok_or_else(|| at.unsupported_error(format!("these arguments of {name}")))?;
         self.included.insert(part.file.clone());
+
         let file = if partial.template.is_some() { at.file } else { &part.file };
         let block = partial.template.as_ref().map(|block| (block, at.within));
         let inside = WalkPosition { file, scope: &scope, block, within: part, depth: at.depth + 1, ..at };
-        self.walk_elements(&part.template, inside)
+        self.walk_elements(&part.template, inside)?;
+
+        let has_content = partial.template.as_ref().is_some_and(|block| !block.elements.is_empty());
+        if has_content && !self.layouts.contains(&part.file) {
+            let problem = "this layout leaves out the e-mail's content; write {{> @partial-block}} where it belongs";
+            return Err(TemplateError::File { path: part.file.clone(), problem: problem.to_owned() });
+        }
+        Ok(())
     }
 }
 

@@ -256,3 +256,16 @@ fn a_fault_in_the_folder_is_named_with_its_file_and_line() {
         assert!(error.contains(words), "{name}: {error}");
     }
 }
+
+#[test]
+fn a_layout_that_leaves_out_the_content_is_refused() {
+    let letterhead = Letterhead { service: "Mill".into(), home: "https://mill.example/".into() };
+    let framed = [("a.json", "{}"), ("a.txt.hbs", "Subject: A\n\n{{#> _frame}}Hello{{/_frame}}")];
+    for (layout, text) in [("layout.txt.hbs", ""), ("layout.html.hbs", "\n"), ("_frame.txt.hbs", "Regards")] {
+        let scratch = temp_dir();
+        write(&scratch, &framed);
+        write(&scratch, &[("_frame.txt.hbs", "{{> @partial-block}}"), (layout, text)]);
+        let refusal = Renderer::from_folder(&letterhead, &scratch.join("templates")).unwrap_err().to_string();
+        assert!(refusal.contains(&format!("{layout}: this layout leaves out the e-mail's content")), "{refusal}");
+    }
+}
