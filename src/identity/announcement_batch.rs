@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use sqlx::PgConnection;
 
-use super::directory::AnnouncementMail;
+use super::directory::{AnnouncementMail, NO_INBOX};
 use super::{AccountId, AnnouncementId, NotificationId};
 
 pub(crate) type RecipientKey = (AnnouncementId, AccountId);
@@ -27,7 +27,8 @@ struct RecipientRow {
     subject: String,
     text: String,
     essential: bool,
-    notification: NotificationId,
+    /// `None` for a copy of a host's account, which has no page for an inbox.
+    notification: Option<NotificationId>,
 }
 
 /// Leaves out each recipient for whom there is nothing to send.
@@ -41,7 +42,8 @@ pub(crate) async fn read_announcements(
         "select wanted.announcement, wanted.account, found.*
            from rows from (pg_catalog.unnest($1::uuid[]), pg_catalog.unnest($2::uuid[])) wanted (announcement, account)
           cross join lateral (
-                select e.address, a.handle, a.language, an.subject, an.text, an.essential, n.id as notification
+                select e.address, a.handle, a.language, an.subject, an.text, an.essential,
+                       case when a.external_id is null then n.id end as notification
                   from postrider_identity.notifications n
                   join postrider_identity.announcements an on an.id = n.announcement_id
                   join postrider_identity.accounts a on a.id = n.account_id
@@ -59,6 +61,7 @@ pub(crate) async fn read_announcements(
     let entries = rows.into_iter().map(|row| {
         let RecipientRow { announcement, account, address, handle, language, subject, text, essential, notification } =
             row;
+        let notification = notification.unwrap_or(NO_INBOX);
         let mail = AnnouncementMail { address, handle, subject, text, essential, notification };
         ((announcement, account), RecipientMail { mail, language })
     });

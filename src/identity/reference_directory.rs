@@ -10,7 +10,7 @@ use super::{
     AccountId, AddressId, AnnouncementId, NotificationId, RecoveryId, SessionId, clients, preferences,
     reference_lookups,
 };
-use crate::identity::directory::TokenDigest;
+use crate::identity::directory::{NO_INBOX, TokenDigest};
 use crate::identity::directory::{
     Addressee, AnnouncementMail, Directory, LinkRecipient, LogoutOptions, NotificationMail, RecoveryRecipient,
     SessionClient,
@@ -177,8 +177,9 @@ impl Directory for ReferenceDirectory {
     ) -> Result<Option<AnnouncementMail>, sqlx::Error> {
         reference_lookups::mark_lookup();
         // `announcement_batch` has the same conditions, for several recipients.
-        let found = statement::query_as(
-            "select e.address, a.handle, an.subject, an.text, an.essential, n.id as notification
+        let found: Option<(_, _, _, _, _, Option<NotificationId>)> = statement::query_as(
+            "select e.address, a.handle, an.subject, an.text, an.essential,
+                    case when a.external_id is null then n.id end as notification
                from postrider_identity.notifications n
                join postrider_identity.announcements an on an.id = n.announcement_id
                join postrider_identity.accounts a on a.id = n.account_id
@@ -198,7 +199,7 @@ impl Directory for ReferenceDirectory {
             subject,
             text,
             essential,
-            notification,
+            notification: notification.unwrap_or(NO_INBOX),
         }))
     }
 

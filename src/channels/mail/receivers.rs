@@ -83,7 +83,7 @@ pub async fn send_test_announcement(
 ) -> Result<DeliveryId, sqlx::Error> {
     let account = AccountId(Uuid::now_v7());
     let handle = SUBJECT.to_owned();
-    let page = TEST_PAGE.to_owned();
+    let page = String::new();
     let subject = subject.to_owned();
     let text = text.to_owned();
     let notice = Box::new(Announcement { handle, subject, text, page, unsubscribe: None }.into());

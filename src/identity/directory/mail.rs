@@ -124,6 +124,9 @@ pub struct AnnouncementMail {
     pub notification: NotificationId,
 }
 
+/// The notification of an announcement that links to no inbox.
+pub(crate) const NO_INBOX: NotificationId = NotificationId(uuid::Uuid::nil());
+
 impl AnnouncementMail {
     /// An announcement that has an unsubscribe link, and links to no inbox.
     pub fn new(
@@ -138,7 +141,7 @@ impl AnnouncementMail {
             subject: subject.into(),
             text: text.into(),
             essential: false,
-            notification: NotificationId(uuid::Uuid::nil()),
+            notification: NO_INBOX,
         }
     }
 
@@ -149,7 +152,6 @@ impl AnnouncementMail {
     }
 
     pub(crate) fn is_in_inbox(&self) -> bool {
-        let NotificationId(id) = self.notification;
-        !id.is_nil()
+        self.notification != NO_INBOX
     }
 }

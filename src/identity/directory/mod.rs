@@ -19,6 +19,7 @@ mod streams;
 mod token_digest;
 
 pub use self::logout::{LogoutOptions, SessionClient};
+pub(crate) use self::mail::NO_INBOX;
 pub use self::mail::{
     Addressee, AnnouncementMail, LinkRecipient, Notice, NotificationMail, RecoveryRecipient, SecuringStep,
 };

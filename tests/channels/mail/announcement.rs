@@ -58,6 +58,24 @@ async fn an_announcement_leaves_out_those_who_opted_out_unless_it_is_essential()
 }
 
 #[tokio::test]
+async fn an_announcement_links_to_no_inbox_for_a_copy_of_a_hosts_account() {
+    for in_batches in [false, true] {
+        let idp = Idp::new().await;
+        idp.account_with_address("ada").await;
+        idp.database.execute("select postrider.put_account('7', 'ida', 'ida@rcpt.example')").await;
+        idp.announce("News", false).await;
+        let subsystem = idp.start_with(if in_batches { batching_channels(&idp) } else { idp.channels() }).await;
+        idp.settled().await;
+        subsystem.shut_down().await;
+
+        let text_for = |address| Mail::read(&idp.mailbox.received_by(address)[0]).text;
+        assert!(text_for("ada@rcpt.example").contains("/notifications/"), "in batches: {in_batches}");
+        let text = text_for("ida@rcpt.example");
+        assert!(!text.contains("/notifications/") && !text.contains("inbox"), "{text}");
+    }
+}
+
+#[tokio::test]
 async fn c22_each_recipient_has_a_one_click_link_of_their_own_and_an_essential_one_none() {
     let idp = Idp::new().await;
     let mut links = BTreeSet::new();

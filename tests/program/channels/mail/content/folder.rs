@@ -135,7 +135,7 @@ fn a_template_and_its_fields_arrive_as_they_were_written() {
     let sentence = "הקוד שלך לחנות של הטחנה הישנה ושל המאפייה שלה, שתקף לעשר דקות, הוא";
     let text = format!("Subject: Code\n\n{sentence} {{{{code}}}}\n-- \nThe mill\n");
     let example = r#"{"code": "\u2066493 817\u2069"}"#;
-    let rendered = previewed(&[("welcome.txt.hbs", &text), ("welcome.json", example)], "");
+    let rendered = previewed(&[("own.txt.hbs", &text), ("own.json", example)], "");
     assert_eq!(rendered.text, format!("{sentence} \u{2066}493 817\u{2069}\n-- \nThe mill\n"));
 }
 
