@@ -20,12 +20,13 @@ begin
                     from jsonb_each(headers) h
     loop
         if header.name !~ '^x-(?!envelope|forwarded|origina|received)[a-z0-9-]{1,60}$'
-           and header.name <> all ('{content-language,feedback-id,importance,in-reply-to,list-id,list-unsubscribe,'
+           and header.name <> all ('{auto-submitted,content-language,feedback-id,importance,in-reply-to,list-id,list-unsubscribe,'
                                    'list-unsubscribe-post,precedence,references}') then
             raise exception 'postrider: the header % is not allowed', to_json(left(header.key, 80))
                 using errcode = 'invalid_parameter_value',
-                      hint = 'Use a name that begins with X- and says nothing about the route, or Content-Language, Feedback-ID, '
-                             'Importance, In-Reply-To, List-Id, List-Unsubscribe, List-Unsubscribe-Post, Precedence or References.';
+                      hint = 'Use a name that begins with X- and says nothing about the route, or Auto-Submitted, '
+                             'Content-Language, Feedback-ID, Importance, In-Reply-To, List-Id, List-Unsubscribe, '
+                             'List-Unsubscribe-Post, Precedence or References.';
         end if;
         if header.type <> 'string' or octet_length(header.value) not between 1 and 900
            or header.value ~ E'[[:cntrl:]\\u2028\\u2029]' or (header.name !~ '^x-' and header.value ~ '[^ -~]') then

@@ -23,7 +23,7 @@ export interface Parts {
 
 const OWN_HEADER = /^x-(?!envelope|forwarded|origina|received)[a-z0-9-]{1,60}$/i;
 const KNOWN_HEADER =
-  /^(content-language|feedback-id|importance|in-reply-to|list-(id|unsubscribe(-post)?)|precedence|references)$/i;
+  /^(auto-submitted|content-language|feedback-id|importance|in-reply-to|list-(id|unsubscribe(-post)?)|precedence|references)$/i;
 
 export function checkParts(parts: Parts): void {
   const { subject, text, html, reply_to: replyTo, headers, template, fields } = parts;
@@ -62,8 +62,9 @@ function checkHeaders(headers: unknown): void {
     if (!isOwn && !KNOWN_HEADER.test(name)) {
       refuse(
         `the header ${JSON.stringify(name.slice(0, 80))} is not allowed`,
-        "Use a name that begins with X- and says nothing about the route, or Content-Language, Feedback-ID, " +
-          "Importance, In-Reply-To, List-Id, List-Unsubscribe, List-Unsubscribe-Post, Precedence or References.",
+        "Use a name that begins with X- and says nothing about the route, or Auto-Submitted, " +
+          "Content-Language, Feedback-ID, Importance, In-Reply-To, List-Id, List-Unsubscribe, " +
+          "List-Unsubscribe-Post, Precedence or References.",
       );
     }
     if (typeof value !== "string" || value === "" || !isLine(value, 900) || (!isOwn && /[^ -~]/.test(value))) {

@@ -14,7 +14,7 @@ from ._templates import check_template
 
 _OWN_HEADER = re.compile("x-(?!envelope|forwarded|origina|received)[a-z0-9-]{1,60}")
 _STANDARD_HEADERS = (
-    *("Content-Language", "Feedback-ID", "Importance", "In-Reply-To", "List-Id"),
+    *("Auto-Submitted", "Content-Language", "Feedback-ID", "Importance", "In-Reply-To", "List-Id"),
     *("List-Unsubscribe", "List-Unsubscribe-Post", "Precedence", "References"),
 )
 

@@ -50,8 +50,11 @@ fn build_message(
     header.add("Date", &format_date(draft.date)?)?;
     header.add("Message-ID", &format_message_id(draft.delivery, &from.address))?;
 
-    // Stops automatic replies such as out-of-office notes (RFC 3834 5).
-    header.add("Auto-Submitted", "auto-generated")?;
+    // Stops automatic replies such as out-of-office notes (RFC 3834 5). Ticket systems drop such mail, so a host can
+    // replace the header.
+    if !extra.iter().any(|(name, _)| name.eq_ignore_ascii_case("Auto-Submitted")) {
+        header.add("Auto-Submitted", "auto-generated")?;
+    }
     if let Some(uri) = draft.unsubscribe {
         header.add("List-Unsubscribe", &format!("<{}>", unsubscribe::check_uri(uri)?))?;
         header.add("List-Unsubscribe-Post", "List-Unsubscribe=One-Click")?;

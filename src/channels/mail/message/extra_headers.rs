@@ -12,7 +12,8 @@ const MAX_HEADERS: usize = 30;
 const MAX_VALUE_BYTES: usize = 900;
 
 /// The allowed names that do not begin with `X-`. These headers have a fixed syntax, so a value cannot be encoded.
-const ALLOWED_STANDARD_HEADERS: [&str; 9] = [
+const ALLOWED_STANDARD_HEADERS: [&str; 10] = [
+    "auto-submitted",
     "content-language",
     "feedback-id",
     "importance",

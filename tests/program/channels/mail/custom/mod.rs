@@ -212,6 +212,20 @@ async fn mail_from_another_domain_waits_holds_up_no_other_and_leaves_once_the_do
 }
 
 #[tokio::test]
+async fn a_host_can_replace_the_mark_of_automatic_mail() {
+    let post = Post::start(temp_dir(), "").await;
+    post.send(Mail::new("Reset", "Link").to("ada@rcpt.example")).await;
+    post.send(Mail::new("Help", "Please").with_header("auto-submitted", "no").to("desk@rcpt.example")).await;
+
+    for (address, mark) in [("ada@rcpt.example", "auto-generated"), ("desk@rcpt.example", "no")] {
+        let header = post.arrived(address).await.header().to_lowercase();
+        let marks: Vec<&str> = header.lines().filter_map(|line| line.strip_prefix("auto-submitted: ")).collect();
+        assert_eq!(marks, [mark]);
+    }
+    post.serve.terminate().await;
+}
+
+#[tokio::test]
 async fn bounces_go_to_the_address_of_the_senders_domain_or_else_to_the_first() {
     let settings = "POSTRIDER_MAIL_DOMAINS=shop.example,hop.example\n\
                     POSTRIDER_BOUNCE_ADDRESSES=back@mill.example, back@mail.shop.example";
