@@ -131,7 +131,9 @@ pub(crate) const IDENTITY_FUNCTIONS: &[SqlFunction] = sql_functions! {
         "remove_member",
         "scim_destinations_of",
         "send_email",
+        "set_announcements",
         "tell_streams",
+        "wants_announcements",
     ]
 };
 
@@ -150,6 +152,8 @@ pub(crate) const REQUIRED_PRIVILEGES: &[(&str, &str, &[&str])] = &[
     ("remove_group", "delete", DELIVERY_AND_ACCOUNT_TABLES),
     ("remove_member", "delete", DELIVERY_AND_ACCOUNT_TABLES),
     ("results", "select", DELIVERY_TABLES),
+    ("set_announcements", "insert", DELIVERY_AND_ACCOUNT_TABLES),
+    ("wants_announcements", "select", DELIVERY_AND_ACCOUNT_TABLES),
 ];
 
 pub(crate) fn sql_function_names() -> Vec<&'static str> {

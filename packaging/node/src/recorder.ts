@@ -243,6 +243,18 @@ export class Recorder {
     return this.#value("remove_account", () => ({ id: ["text", id] }));
   }
 
+  /** Sets whether an account gets announcements by e-mail, and returns whether that changed. */
+  setAnnouncements(account: Id, wanted: boolean): Promise<boolean> {
+    return this.#value("set_announcements", () => ({ account: ["text", account], wanted: ["boolean", wanted] }));
+  }
+
+  /** Returns whether an account gets announcements by e-mail, or null if there is no such account. */
+  wantsAnnouncements(account: Id): Promise<boolean | null> {
+    return outsideBatch(this.#connection, (connection) =>
+      run(connection, valueCall("wants_announcements", { account: ["text", account] })),
+    );
+  }
+
   /** Creates or renames the copy of a group, and returns whether anything changed. */
   putGroup(id: Id, name: string): Promise<boolean> {
     return this.#value("put_group", () => ({ id: ["text", id], name: ["text", name] }));

@@ -247,6 +247,14 @@ class Calls:
         """Removes the copy of an account, and returns whether it existed."""
         return value_of("remove_account", bool, id=("text!", id))
 
+    def _set_announcements(self, account: Id, wanted: bool) -> Call[bool]:
+        """Sets whether an account gets announcements by e-mail, and returns whether that changed."""
+        return value_of("set_announcements", bool, account=("text!", account), wanted=("boolean!", wanted))
+
+    def _wants_announcements(self, account: Id) -> Call[bool | None]:
+        """Returns whether an account gets announcements by e-mail, or `None` if there is no such account."""
+        return value_of("wants_announcements", lambda wanted: wanted, account=("text!", account))
+
     def _put_group(self, id: Id, name: str) -> Call[bool]:
         """Creates or renames the copy of a group, and returns whether anything changed."""
         return value_of("put_group", bool, id=("text!", id), name=("text!", name))

@@ -7,7 +7,7 @@ use support::sql::execute;
 use crate::locks::SITE;
 
 /// `n` is a name of its own for each call. Later calls use the accounts and groups of earlier ones.
-const CALLS: [&str; 18] = [
+const CALLS: [&str; 21] = [
     "send_mail(array[n || '@rcpt.example'], 'Hi', 'Hello')",
     "send_mail('{ada@rcpt.example}', 'Hi', 'Hello', dedup_key => 'once')",
     "send_mail('{ada@rcpt.example}', 'Digest', n, dedup_key => 'digest', replace => true)",
@@ -20,6 +20,9 @@ const CALLS: [&str; 18] = [
     "tell_streams('session-revoked', n)",
     "enqueue('letters', n, 'home', '1', ordering_key => n)",
     "put_account(n, n, n || '@rcpt.example')",
+    "set_announcements(n, false)",
+    "wants_announcements(n)",
+    "set_announcements(n, true)",
     "put_group(n, n)",
     "put_member('bakers', n)",
     "put_member(n, n)",

@@ -20,7 +20,7 @@ use support::sql::try_execute;
 pub const SITE: &str = include_str!("site.sql");
 
 /// Each public call, with the things that it locks. Two calls may wait for each other only if they share one.
-const CALLS: [(&str, &[&str]); 20] = [
+const CALLS: [(&str, &[&str]); 22] = [
     ("send_mail('{ada@rcpt.example}', 'Hi', 'Hello')", &[]),
     ("send_email('ada@rcpt.example', 'address_added', '{\"handle\": \"ada\", \"page\": \"https://id.example\"}')", &[]),
     ("send_webhook('acme', 'a.b', '{}')", &[]),
@@ -35,6 +35,8 @@ const CALLS: [(&str, &[&str]); 20] = [
     ("send_mail('{ada@rcpt.example}', 'Code', '2', dedup_key => 'code', replace => true)", &["waiting mail"]),
     ("put_account('bob', 'bob', 'bob@rcpt.example', 'Bob')", &["bob"]),
     ("put_account('bob', 'robert', 'bob@rcpt.example')", &["bob", "bob's name"]),
+    ("set_announcements('bob', false)", &["bob's name"]),
+    ("wants_announcements('bob')", &[]),
     ("put_group('cooks', 'chefs')", &["cooks"]),
     ("put_member('cooks', 'bob')", &["bob", "cooks"]),
     ("remove_member('bakers', 'ada')", &["bakers", "ada as a baker"]),

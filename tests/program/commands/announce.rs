@@ -113,3 +113,31 @@ async fn the_text_may_come_from_stdin() {
         .unwrap();
     assert_eq!(text, "Piped.");
 }
+
+#[tokio::test]
+async fn a_host_sets_and_reads_an_accounts_choice_in_sql() {
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
+    let call = async |call: &str| database.scalar::<Option<bool>>(&format!("select postrider.{call}")).await;
+    let text = scratch.arg("text");
+    std::fs::write(&text, "We move.").unwrap();
+    let url = database.url();
+    let dry_run = ["announce", "--database-url", &url, "--subject", "News", "--text-file", &text, "--dry-run"];
+
+    assert_eq!(call("wants_announcements('7')").await, None);
+    call("put_account('7', 'ida', 'ida@rcpt.example')").await;
+    for (wanted, changes, opted_out) in [(true, false, 0), (false, true, 1), (false, false, 1), (true, true, 0)] {
+        assert_eq!(call(&format!("set_announcements('7', {wanted})")).await, Some(changes));
+        call(&format!("put_account('7', 'ida', 'ida@rcpt.example', 'Ida {wanted}')")).await;
+        assert_eq!(call("wants_announcements('7')").await, Some(wanted));
+        let reach = run(&dry_run).await.ok();
+        assert!(reach.contains(&format!(" {opted_out} opted out")), "{reach}");
+    }
+
+    for (refused, words) in [
+        ("select postrider.set_announcements('8', false)", "there is no account 8"),
+        ("select postrider.set_announcements('7', null)", "needs a choice"),
+    ] {
+        let error = sqlx::query(refused).execute(database.pool()).await.unwrap_err().to_string();
+        assert!(error.contains(words), "{error}");
+    }
+}

@@ -126,8 +126,11 @@ class Backend(TestCase):
 
     def test_the_manuals_newsletter_is_bulk_and_its_code_is_not(self) -> None:
         [example] = [block for block in printed("docs/python.md", "python") if "news.send()" in block]
-        exec(example, {"readers": ["bob@club.test"]})
-        self.assertEqual([mail.channel for mail in recorded_mail(connection, seal_key())], ["announcement", "email"])
+        exec(example, {"readers": [("bob@club.test", "b" * 90), ("cy@club.test", "c")]})
+        *news, code = recorded_mail(connection, seal_key())
+        self.assertEqual([mail.channel for mail in (*news, code)], ["announcement", "announcement", "email"])
+        for mail, token in zip(news, ("b" * 90, "c"), strict=True):
+            self.assertEqual(mail.mime["List-Unsubscribe"].strip(), f"<https://shop.example/news/leave/{token}>")
 
     def test_the_manuals_urls_give_each_password_reset_a_reference(self) -> None:
         [example] = [block for block in printed("docs/python.md", "python") if "PasswordResetView" in block]

@@ -100,6 +100,8 @@ class Drivers(TestCase):
 
         names = {"address": "ada@club.test", "given_name": "Ada", "family_name": "L", "language": "de"}
         changes = [recorder.put_account(7, "ada", active=active, **names) for active in (True, None, False)]
+        self.assertEqual([recorder.set_announcements(7, False), recorder.set_announcements(7, False)], [True, False])
+        self.assertEqual([recorder.wants_announcements(7), recorder.wants_announcements(8)], [False, None])
         changes += [recorder.put_group(3, "staff"), recorder.put_member(3, 7), recorder.remove_member(3, 7)]
         changes += [recorder.remove_group(3), recorder.remove_account(7), recorder.remove_account(7)]
         self.assertEqual(changes, [True, False, True, True, True, True, True, True, False])

@@ -73,6 +73,8 @@ select postrider.put_account('Ida'::label, 'Ida'::label, 'Ida@rcpt.example'::lab
 select postrider.put_account('ida'::label, 'ida'::label, 'ida@rcpt.example'::label)
 select postrider.tell_streams('session-revoked'::label, 'Ida'::label, '{"by": "admin"}', 's1')
 select postrider.put_group('Mill'::label, 'Mill'::label), postrider.put_group('mill'::label, 'mill'::label) as other
+select postrider.set_announcements('Ida'::label, false)
+select postrider.wants_announcements('Ida'::label), postrider.wants_announcements('ida'::label) as other
 select postrider.put_member('Mill'::label, 'Ida'::label)
 select postrider.remove_member('mill'::label, 'Ida'::label), postrider.remove_group('mill'::label)
 select postrider_identity.provision(postrider.account_id('8'), '{}', 'Eight'::label) is null

@@ -86,11 +86,12 @@ pub mod send_news {
 use postrider::{Mail, Postrider, SendError};
 use sqlx::PgConnection;
 
-pub async fn send_news(post: &Postrider, tx: &mut PgConnection, readers: &[String]) -> Result<(), SendError> {
-    for hundred in readers.chunks(100) {
-        let mail = Mail::new("News", "We have moved.").bulk();
-        post.send(tx, hundred.iter().fold(mail, Mail::to)).await?;
-    }
+pub async fn send_news(post: &Postrider, tx: &mut PgConnection, to: &str, token: &str) -> Result<(), SendError> {
+    let link = format!("https://shop.example/news/leave/{token}");
+    let mail = Mail::new("News", format!("We have moved.\n\nUnsubscribe: {link}"))
+        .with_header("List-Unsubscribe", format!("<{link}>"))
+        .with_header("List-Unsubscribe-Post", "List-Unsubscribe=One-Click");
+    post.send(tx, mail.bulk().to(to)).await?;
     Ok(())
 }
 }

@@ -322,7 +322,7 @@ async fn a_hold_keeps_all_mail_of_one_person_until_its_release() -> Done {
     for (user, address) in [(42, ADA), (43, BOB)] {
         welcome(post, tx, user, address).await?;
         send_code(post, tx, address, "493 817").await?;
-        blocks::send_news::send_news(post, tx, &[address.into()]).await?;
+        blocks::send_news::send_news(post, tx, address, "Zq71").await?;
     }
     eventually(TIMEOUT, "Bob's later mail", async || host.relay.received_by(BOB).len() == 3).await;
     assert_eq!(Vec::from_iter(mail_of(tx, ADA).await?.iter().map(|row| row.attempts)), [0, 0]);

@@ -2,12 +2,10 @@
 // of their comments.
 // biome-ignore-all lint/correctness/noUnusedVariables: the examples use them
 
-const [pdf, readers] = [Buffer.from("%PDF"), ["readers@club.test"]];
+const [pdf, readers] = [Buffer.from("%PDF"), [{ address: "readers@club.test", token: "Zq71" }]];
 // The manual: Your own mail
 
 const alone = recorder.on(pool);
-await alone.sendMail({ to: readers, subject: "News in May", text: "We have moved.", bulk: true });
-
 const code = { subject: "Your code", text: "It is 493817.", maxAge: 300 };
 const ask = () => alone.sendMail({ to: "max@club.test", ...code, dedupKey: "sign-in code", replace: true });
 const ids = [...(await ask()), ...(await ask()), ...(await ask())];

@@ -99,6 +99,8 @@ async function recordEverything(
   for (const [nth, change] of changes.entries()) {
     assert.equal(await own.putAccount({ ...bare, ...change }), nth % 2 === 0, JSON.stringify(change));
   }
+  assert.deepEqual([await own.setAnnouncements(7, false), await own.setAnnouncements(7, false)], [true, false]);
+  assert.deepEqual([await own.wantsAnnouncements(7), await own.wantsAnnouncements(8)], [false, null]);
   assert.ok((await own.putGroup(3, "staff")) && (await own.putMember(3, 7)) && (await own.removeMember(3, 7)));
   assert.ok((await own.removeGroup(3)) && (await own.removeAccount(7)));
   assert.deepEqual(await recordedMail(pool), [], "nothing has committed");
