@@ -90,3 +90,29 @@ async fn triggers_on_djangos_tables_provision_its_users_under_their_own_ids_and_
     assert!(world.ends().await.iter().all(|end| !end.starts_with("failed")), "{:?}", world.ends().await);
     subsystem.shut_down().await;
 }
+
+#[tokio::test]
+async fn the_triggers_keep_tenants_apart_and_follow_a_flush() {
+    const COPIES: &str = "
+        select concat_ws('; ', (select string_agg(external_id || ' ' || handle, ', ' order by handle) from postrider_identity.accounts),
+                               (select string_agg(external_id, ', ' order by external_id) from postrider_identity.groups),
+                               (select count(*) from postrider_identity.group_members))";
+    let database = support::database().await;
+    let triggers = include_str!("../../../examples/django_users.sql");
+    for schema in ["north", "south", "public"] {
+        let set_up = format!(
+            "begin; create schema if not exists {schema}; set local search_path = {schema}; {TABLES}; {triggers};
+             insert into auth_group values (1, 'Staff'); commit"
+        );
+        database.execute(&set_up).await;
+        // The search path does not name the tenant here.
+        database.execute(&format!("insert into {schema}.auth_user_groups (user_id, group_id) values (1, 1)")).await;
+    }
+    let all = "1 ada, north:1 north:ada, south:1 south:ada; 1, north:1, south:1";
+    assert_eq!(database.scalar::<String>(COPIES).await, format!("{all}; 3"));
+
+    database.execute("truncate south.auth_user_groups").await;
+    assert_eq!(database.scalar::<String>(COPIES).await, format!("{all}; 2"));
+    database.execute("truncate north.auth_user, north.auth_group, north.auth_user_groups").await;
+    assert_eq!(database.scalar::<String>(COPIES).await, "1 ada, south:1 south:ada; 1, south:1; 1");
+}

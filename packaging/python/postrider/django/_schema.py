@@ -2,7 +2,7 @@ import logging
 import re
 from importlib.resources import files
 
-from django.db import ProgrammingError
+from django.db import ProgrammingError, router
 from django.db.backends.base.schema import BaseDatabaseSchemaEditor
 from django.db.migrations.operations.base import Operation
 from django.db.migrations.state import ProjectState
@@ -56,8 +56,11 @@ class UpdateSchema(Operation):
     def database_forwards(
         self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: ProjectState, to_state: ProjectState
     ) -> None:
+        alias = schema_editor.connection.alias
         # Many projects develop and test on SQLite. The check postrider.E001 refuses that if mail would go there.
-        if schema_editor.connection.alias == database() and schema_editor.connection.vendor == "postgresql":
+        is_ours = alias == database() and schema_editor.connection.vendor == "postgresql"
+        # With a schema for each tenant, a router lets the app in only once.
+        if is_ours and router.allow_migrate(alias, app_label):
             update_schema(schema_editor)
 
     def database_backwards(

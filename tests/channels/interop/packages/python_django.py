@@ -23,7 +23,7 @@ from django.core.management import call_command
 from django.db import DataError, IntegrityError, ProgrammingError, connection, connections, transaction
 from django.test import Client, TestCase, TransactionTestCase, override_settings
 from postrider import Attachment, SealKey
-from postrider.django import EmailBackend, mail_reference, recorder, seal_key
+from postrider.django import EmailBackend, _schema, mail_reference, recorder, seal_key
 from postrider.testing import forget_mail, recorded_mail
 from stage import REPLICA, ROOT, Postrider, printed, reveals, text_of
 
@@ -199,6 +199,14 @@ class Backend(TestCase):
         self.assertEqual(copied("select count(*) from postrider_identity.group_members"), [(1,)])
         ada.delete()
         self.assertEqual(copied("select handle from postrider_identity.accounts"), [("bob",)])
+
+    def test_the_migration_leaves_out_a_database_or_tenant_that_a_router_refuses(self) -> None:
+        for answer, runs in ((None, 1), (True, 1), (False, 0)):
+            router = mock.Mock(spec=["allow_migrate"], allow_migrate=mock.Mock(return_value=answer))
+            with override_settings(DATABASE_ROUTERS=[router]), mock.patch.object(_schema, "update_schema") as update:
+                _schema.UpdateSchema().database_forwards("postrider", mock.Mock(connection=connection), None, None)
+            self.assertEqual(update.call_count, runs)
+            router.allow_migrate.assert_called_once_with("default", "postrider")
 
     def test_wrong_settings_are_named_at_the_start(self) -> None:
         for wrong, expected in (
