@@ -1,5 +1,6 @@
 /** Files that go with a mail, and their form in JSON. */
 
+import { types } from "node:util";
 import { isLine } from "./addresses.js";
 import { refuse } from "./errors.js";
 import { wellFormed } from "./sql.js";
@@ -27,8 +28,10 @@ export interface Encoded {
 /** The size of the content in base64. */
 export function encodedBytes(attachment: Attachment): number {
   const { filename, content, contentType, contentId, ...unknown } = attachment;
+  // Under Jest, a Buffer is no instance of the test's Uint8Array.
+  const isContent = typeof content === "string" || types.isUint8Array(content);
   // Otherwise nodemailer's `encoding` or `cid` would be ignored, and the file would arrive damaged.
-  if (Object.keys(unknown).length > 0 || !(typeof content === "string" || content instanceof Uint8Array)) {
+  if (Object.keys(unknown).length > 0 || !isContent) {
     throw new TypeError(
       "An attachment has a filename, its content as bytes or a string, and perhaps a contentType and a contentId. " +
         "For other attachments of nodemailer, use the transport in postrider/nodemailer.",

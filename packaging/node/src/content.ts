@@ -1,11 +1,12 @@
 /** Turns the content of a mail into arguments of `send_mail`, or into the plaintext of a seal. */
 
+import { types } from "node:util";
 import { type Attachment, encoded, encodedBytes } from "./attachments.js";
 import { checkParts, type Parts } from "./content-rules.js";
 import { refuse, refuseSize } from "./errors.js";
 import { checkMime } from "./mime.js";
 import { type Arguments, toJson, wellFormed } from "./sql.js";
-import { blanked, isObject } from "./templates.js";
+import { blanked } from "./templates.js";
 
 const MOST_BYTES = 16 * 1024 * 1024;
 
@@ -35,7 +36,7 @@ export function contentArguments(content: Content): Arguments {
   }
   // Before anything is encoded, so that a mail of any size is refused at once.
   const bodies = [text, html, mime].map((body) =>
-    typeof body === "string" || body instanceof Uint8Array ? Buffer.byteLength(body) : 0,
+    typeof body === "string" || types.isUint8Array(body) ? Buffer.byteLength(body) : 0,
   );
   checkSize([...bodies, ...(attachments ?? []).map(encodedBytes)].reduce((sum, size) => sum + size));
   return {
@@ -105,11 +106,5 @@ function isAbsent(name: string, value: unknown): boolean {
 
 /** The value as a reader of its JSON gets it. `missing` stands in for each undefined property. */
 function asJson(value: unknown, missing?: null): unknown {
-  const replace = (each: unknown): unknown => {
-    if (isObject(each) && Object.keys(each).some((name) => name !== wellFormed(name))) {
-      return Object.fromEntries(Object.entries(each).map(([name, member]) => [wellFormed(name), member]));
-    }
-    return typeof each === "string" ? wellFormed(each) : each === undefined ? missing : each;
-  };
-  return value === undefined ? undefined : JSON.parse(toJson(value, replace));
+  return value === undefined ? undefined : JSON.parse(toJson(value, missing));
 }

@@ -185,9 +185,16 @@ function asText(type: Type, value: unknown): string {
   }
 }
 
-/** Like `JSON.stringify`, but a bigint becomes a string, because many readers round a large number. */
-export function toJson(value: unknown, replace = (each: unknown): unknown => each): string {
-  return JSON.stringify(value, (_, each) => (typeof each === "bigint" ? String(each) : replace(each)));
+/**
+ * Like `JSON.stringify`, but each string and name is well-formed, and a bigint becomes a string, because many readers
+ * round a large number. `missing` stands in for each undefined property.
+ */
+export function toJson(value: unknown, missing?: null): string {
+  const json = JSON.stringify(value, (_, each) =>
+    typeof each === "bigint" ? String(each) : each === undefined ? missing : each,
+  );
+  // `JSON.stringify` escapes only those surrogates that have no partner. It returns undefined for a function.
+  return json?.replace(/\\\\|\\ud[89a-f][0-9a-f]{2}/g, (escaped) => (escaped === "\\\\" ? escaped : "\ufffd"));
 }
 
 /** Replaces half a surrogate pair, which `slice` can leave behind. Neither PostgreSQL nor `serve` reads it in JSON. */

@@ -34,6 +34,9 @@ interface Stored extends Omit<Content, "replyTo" | "mime" | "attachments"> {
   recipients?: string[];
 }
 
+/** Brackets belong to a link only in pairs, and the punctuation at its end belongs to the sentence. */
+const LINK = /https?:\/\/(?:[^\s<>"()[\]“”«»。、（）「」]|\([^\s()]*\)|\[[^\s[\]]*\])+(?<![.,:;!?*'’…])/g;
+
 type Bodies = Record<string, string>;
 
 const statement: Statement = (parameter) => `
@@ -61,7 +64,7 @@ function shown(all: Stored): RecordedMail {
   const { id, address: to, sender, subject, text, html, reply_to: replyTo, headers, template, fields, language } = all;
   const mime = all.mime === undefined ? undefined : Buffer.from(all.mime, "base64");
   const content = { subject, text, html, replyTo, headers, template, fields, language, mime };
-  const [attachments, links] = [all.attachments?.map(decoded), text?.match(/https?:\/\/\S+/g) ?? []];
+  const [attachments, links] = [all.attachments?.map(decoded), text?.match(LINK) ?? []];
   return { id, to, sender, ...content, attachments, reference: all.reference, channel: all.channel, links };
 }
 

@@ -148,12 +148,18 @@ def _as_text(kind: str, value: Any) -> str:
         # A text is iterable too, and would become a list of its letters.
         items = [value] if isinstance(value, str) else value
         return "{" + ",".join('"' + re.sub(r'["\\]', r"\\\g<0>", str(item)) + '"' for item in items) + "}"
-    return str(value)
+    return _well_formed(str(value))
 
 
 def to_json(value: Any) -> str:
     """Like `json.dumps`, but UUIDs, decimals, dates and times become strings."""
-    return json.dumps(value, default=_json_value, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+    text = json.dumps(value, default=_json_value, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+    return _well_formed(text)
+
+
+def _well_formed(text: str) -> str:
+    """Replaces half a surrogate pair, which `json.loads` keeps from a browser's shortened text. UTF-8 has none."""
+    return text if text.isascii() else text.encode("utf-16", "surrogatepass").decode("utf-16", "replace")
 
 
 def _json_value(value: Any) -> Any:

@@ -18,6 +18,10 @@ from ._sql import Call
 
 __all__ = ["RecordedMail", "forget_mail", "forget_mail_async", "recorded_mail", "recorded_mail_async"]
 
+# Brackets belong to a link only in pairs, and the punctuation at its end belongs to the sentence.
+_LINK = re.compile(
+    r"https?://(?:[^\s<>\"()[\]“”«»。、\uff08\uff09「」]|\([^\s()]*\)|\[[^\s[\]]*\])+(?<![.,:;!?*'\u2019…])"
+)
 # Bulk mail waits in the channel of announcements.
 _MAIL = "(channel = 'email' or channel = 'announcement' and payload #>> '{message,kind}' = 'mail')"
 _WAITING = f"""
@@ -61,7 +65,7 @@ class RecordedMail:
     @property
     def links(self) -> list[str]:
         """The URLs in the text."""
-        return re.findall(r"https?://\S+", self.text or "")
+        return _LINK.findall(self.text or "")
 
 
 def recorded_mail(

@@ -8,6 +8,7 @@ use utoipa::ToSchema;
 use uuid::Uuid;
 
 use super::{AcceptedResponse, ApiContext, RecordTransaction, seconds, traceparent};
+use crate::customer::ActionError;
 use crate::queue::interval;
 use crate::web::api::inputs::whole_number;
 
@@ -62,8 +63,19 @@ pub(super) async fn record(
     .bind(traceparent(&headers).map(|parent| parent.to_string()))
     .bind(event.reference)
     .execute(&mut *recording.transaction)
-    .await?;
+    .await
+    .map_err(explain_unreadable_data)?;
     let ids = sqlx::query_scalar("select postrider.last_delivery_ids()");
     let deliveries = ids.fetch_one(&mut *recording.transaction).await?;
     recording.commit(RecordedEvent { deliveries }).await
+}
+
+/// JSON allows two escapes that PostgreSQL refuses with hardly a word.
+fn explain_unreadable_data(error: sqlx::Error) -> ActionError {
+    let why = match error.as_database_error().and_then(|error| error.code()).as_deref() {
+        Some("22P02") => "data has half a surrogate pair, as a text that was cut inside an emoji does; remove it",
+        Some("22P05") => "data has a NUL character, which PostgreSQL cannot store; remove it",
+        _ => return error.into(),
+    };
+    ActionError::Invalid(why.to_owned())
 }

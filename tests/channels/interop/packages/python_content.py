@@ -30,6 +30,23 @@ class Content(unittest.TestCase):
         self.assertIn('{"a":["",0,false,null]}', first)
         self.assertNotIn("@b.test", str(second))
 
+    def test_half_an_emoji_is_replaced_in_a_mail_and_in_an_event(self) -> None:
+        half, repaired = json.loads('"Great \\ud83d, \\ud83d\\udc4d"'), "Great \ufffd, 👍"
+        for key in (KEY, None):
+            address = new_address()
+            Recorder(self.connection, seal_key=KEY).send_mail(address, subject=half, text=half, seal=bool(key))
+            [mail] = recorded_mail(self.connection, KEY, to=address)
+            self.assertEqual((mail.subject, mail.text), (repaired, repaired))
+        self.assertEqual(Recorder(self.connection).send_webhook("nobody", "note.added", {half: [half]}), 0)
+
+    def test_a_link_ends_before_the_punctuation_of_its_sentence(self) -> None:
+        links = ["https://a.test/confirm?token=Zq71", "https://a.test/Mill_(building)", "http://a.test/?ids[]=1"]
+        text = "".join(f"Open {link}. Or ({link}), <{link}>, “{link}”!\n" for link in links)
+        address = new_address()
+        Recorder(self.connection, seal_key=KEY).send_mail(address, subject="Confirm", text=text)
+        [mail] = recorded_mail(self.connection, KEY, to=address)
+        self.assertEqual(mail.links, [link for link in links for _ in range(4)])
+
     def test_ten_megabytes_are_recorded_and_read_back_sealed_or_not(self) -> None:
         files = (
             Attachment("Grüße.pdf", bytes(range(256)) * 40_000, "application/pdf"),

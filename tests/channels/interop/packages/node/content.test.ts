@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { after, test } from "node:test";
+import { runInNewContext } from "node:vm";
 import { Client, Pool } from "pg";
 import { type Mail, Recorder, SealKey } from "postrider";
 import { recordedMail } from "postrider/testing";
@@ -149,4 +150,35 @@ test("a call on the pool that fails after its first hundred has recorded nothing
     await assert.rejects(recorder.on(pool).sendMail(plain({ to: MANY, dedupKey: "news" })), { code: "55P03" });
   });
   assert.deepEqual(await recordedMail(pool, { sealKey, to: MANY[200] }), []);
+});
+
+/** Records a mail, and reads it back before the rollback. */
+async function recordedOnce(own: object) {
+  await client.query("begin");
+  try {
+    await recorder.sendMail(plain({ to: "once@club.test", ...own }));
+    return (await recordedMail(client, { sealKey, to: "once@club.test" }))[0];
+  } finally {
+    await client.query("rollback");
+  }
+}
+
+test("bytes of another realm are bytes, as under Jest", async () => {
+  const content = runInNewContext("new Uint8Array([104, 105])");
+  const mail = await recordedOnce({ attachments: [{ filename: "a.txt", content }] });
+  assert.equal(String(mail?.attachments?.[0]?.content), "hi");
+});
+
+test("a link ends before the punctuation of its sentence", async () => {
+  const links = ["https://a.test/confirm?token=Zq71", "https://a.test/Mill_(building)", "http://a.test/?ids[]=1"];
+  const text = links.map((link) => `Open ${link}. Or (${link}), <${link}>, “${link}”!`).join("\n");
+  const expected = links.flatMap((link) => Array(4).fill(link));
+  assert.deepEqual((await recordedOnce({ text }))?.links, expected);
+});
+
+test("half an emoji is replaced in JSON, and a backslash stays", async () => {
+  const half = "Great 👍".slice(0, 7);
+  assert.equal(await recorder.sendWebhook({ owner: "nobody", type: "note.added", data: { [half]: half } }), 0);
+  const mail = await recordedOnce({ headers: { "X-Note": `${half} 👍 \\ud83d` }, seal: false });
+  assert.deepEqual(mail?.headers, { "X-Note": "Great \ufffd 👍 \\ud83d" });
 });

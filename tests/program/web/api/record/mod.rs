@@ -50,6 +50,10 @@ async fn an_event_is_recorded_once_however_its_request_is_repeated() {
     one.send("POST /events", event).await.refused(422, "262144");
     let malformed = json!({ "customer": "acme", "event_type": "invoice paid", "data": {} });
     one.send("POST /events", malformed).await.refused(422, "a type such as invoice.paid");
+    for (escape, words) in [(r"\ud83d", "half a surrogate pair"), (r"\u0000", "a NUL character")] {
+        let event = format!(r#"{{"customer": "acme", "event_type": "note.added", "data": "Great {escape}"}}"#);
+        one.raw("POST /events", JSON, &event).await.refused(422, words);
+    }
     let mail = json!({ "recipients": ["ada@rcpt.example"], "subject": "Hello", "text": "Hello" });
     one.send("POST /mail", mail).await.refused(403, "--allow mail");
 }
