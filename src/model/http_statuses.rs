@@ -85,7 +85,7 @@ const ROWS: &[StatusRow] = &[
         fix: "look for the error in the application's log",
     },
     StatusRow {
-        statuses: &[502],
+        statuses: &[502, 520, 521, 522, 523, 530],
         meaning: "a proxy cannot reach the application behind it",
         fix: "check that the application runs, and that the proxy has its address",
     },
@@ -95,11 +95,27 @@ const ROWS: &[StatusRow] = &[
         fix: "check the application and its proxy",
     },
     StatusRow {
-        statuses: &[504],
+        statuses: &[504, 524],
         meaning: "a proxy gave up waiting for the application behind it",
         fix: "make the application answer first and do its work afterwards",
     },
+    StatusRow {
+        statuses: &[525, 526],
+        meaning: "Cloudflare has no secure connection to the application behind it",
+        fix: "check the certificate and the TLS settings of the origin server",
+    },
 ];
+
+/// Whether a gateway got no usable answer from the application behind it (RFC 9110 15.6.3, 15.6.5). The request may
+/// have arrived there. Cloudflare has its own statuses for this, from 520 on.
+pub(crate) const fn is_gateway_error(status: u16) -> bool {
+    matches!(status, 502 | 520..=523) || is_gateway_timeout(status)
+}
+
+/// The gateway errors that a running application causes if it is too slow.
+pub(crate) const fn is_gateway_timeout(status: u16) -> bool {
+    matches!(status, 504 | 524)
+}
 
 impl StatusRow {
     /// The row for a stored error. `None` outside the built-in HTTP channels, because SMTP has some of these codes.
@@ -107,5 +123,20 @@ impl StatusRow {
         let is_http = matches!(channel, names::WEBHOOK | names::BACKCHANNEL_LOGOUT | names::SSF_PUSH | names::SCIM);
         let status = error.parse().ok().filter(|_| is_http)?;
         ROWS.iter().find(|row| row.statuses.contains(&status))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_gateway_error_is_blamed_on_the_way_to_the_application() {
+        let statuses = Vec::from_iter((100..600).filter(|status| is_gateway_error(*status)));
+        assert_eq!(statuses, [502, 504, 520, 521, 522, 523, 524]);
+        for status in statuses {
+            let row = StatusRow::find(names::WEBHOOK, &status.to_string());
+            assert!(row.is_some_and(|row| row.meaning.starts_with("a proxy ")), "{status}");
+        }
     }
 }

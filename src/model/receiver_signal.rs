@@ -4,6 +4,7 @@
 use postrider_actors::{Outcome, Reason, Verdict};
 
 use crate::model::error_kinds::WEBHOOK_KEY_ERROR;
+use crate::model::http_statuses::is_gateway_error;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ReceiverSignal {
@@ -49,7 +50,7 @@ impl ReceiverSignal {
             Outcome::Failed { .. } => Self::Refused,
             Outcome::Retry { reason: Reason::Code(code), .. } => match code.get() {
                 429 | 503 => Self::Unavailable,
-                502 | 504 => Self::Strained,
+                status if is_gateway_error(status) => Self::Strained,
                 _ => Self::Declined,
             },
             Outcome::Retry { reason, .. } => match reason {

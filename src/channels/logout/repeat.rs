@@ -2,6 +2,7 @@
 
 use postrider_actors::{Lease, Reason};
 
+use crate::model::http_statuses::is_gateway_error;
 use crate::queue::{Attempt, AttemptOutcome, Reads, attempt_log};
 
 /// Whether an earlier attempt may have reached the client although no response came back.
@@ -30,8 +31,7 @@ fn may_have_lost_response(attempt: &Attempt) -> bool {
             let reason = attempt.error.as_deref().and_then(|error| error.parse().ok());
             match reason {
                 Some(Reason::SENDER_DIED) => true,
-                // A gateway in front of the client got no usable answer from it (RFC 9110 15.6.3, 15.6.5).
-                Some(Reason::Code(code)) => matches!(code.get(), 502 | 504),
+                Some(Reason::Code(code)) => is_gateway_error(code.get()),
                 Some(Reason::Connection | Reason::Timeout | Reason::Protocol | Reason::Panicked) => true,
                 _ => false,
             }

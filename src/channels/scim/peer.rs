@@ -9,6 +9,7 @@ use postrider_actors::{Delivery, Outcome, Reason};
 use serde_json::Value;
 use tokio::time::Instant;
 
+use crate::model::http_statuses::is_gateway_error;
 use super::authorization::Authorization;
 use super::body::{BodyError, BodySelection, ParsedBody, Resource, SearchFilter};
 use super::content::quote_filter_value;
@@ -384,7 +385,7 @@ impl ScimPeer<'_> {
                 Outcome::Succeeded if response.body.is_ok() => return Ok(true),
                 // Some destinations fail at a list without a filter, and answer the next probe.
                 outcome @ Outcome::Retry { .. }
-                    if response.retry_after.is_some() || !matches!(response.status(), 500 | 502 | 504) =>
+                    if response.retry_after.is_some() || !(response.status() == 500 || is_gateway_error(response.status())) =>
                 {
                     return Err(outcome);
                 }

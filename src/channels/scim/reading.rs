@@ -2,6 +2,7 @@
 
 use postrider_actors::{Outcome, Reason};
 
+use crate::model::http_statuses::is_gateway_timeout;
 use super::body::{BodyError, BodySelection};
 use super::content::EXTERNAL_ID_ATTRIBUTE;
 use super::link_proof::is_numbered_id;
@@ -251,7 +252,7 @@ impl Provisioner<'_> {
 /// Whether a destination that is running may fail this read in every attempt.
 fn is_about_the_read(outcome: Outcome) -> bool {
     match outcome {
-        Outcome::Retry { reason: Reason::Code(status), not_before: None } => matches!(status.get(), 500 | 504),
+        Outcome::Retry { reason: Reason::Code(status), not_before: None } => status.get() == 500 || is_gateway_timeout(status.get()),
         outcome => outcome == Outcome::retry(Reason::Timeout),
     }
 }

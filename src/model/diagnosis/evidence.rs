@@ -47,6 +47,7 @@ use std::collections::HashSet;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
+use crate::model::http_statuses::is_gateway_error;
 use super::attempt_error::peer_noun;
 use super::health::{
     ChannelOutcomes, DeliveryHealth, MIN_AFFECTED_DELIVERIES, MIN_AFFECTED_RECIPIENTS, RecentSuccesses,
@@ -243,7 +244,7 @@ fn has_enough_witnesses(witnesses: &[OutageWitness<'_>], successes: &RecentSucce
 fn are_account_errors_channel_wide(witnesses: &[OutageWitness<'_>]) -> bool {
     // A provider also answers 403 for one number that it has blocked.
     let is_provider_wide = |error: &str| {
-        KindTrait::Unreached.applies_to(error) || matches!(error.parse(), Ok(401 | 402 | 500 | 502..=504))
+        KindTrait::Unreached.applies_to(error) || error.parse().is_ok_and(|status| matches!(status, 401 | 402 | 500 | 503) || is_gateway_error(status))
     };
     count_distinct(witnesses, |finding| finding.group.account.as_ref()) >= MIN_AFFECTED_DELIVERIES
         || all_errors_match(witnesses, is_provider_wide)
@@ -443,7 +444,7 @@ impl Finding {
         let codes = group.fault_codes();
         let may_be_own = group.root_cause().error == API_UNAVAILABLE.name()
             && !codes.is_empty()
-            && !codes.iter().any(|code| matches!(code, 502..=504));
+            && !codes.iter().any(|code| *code == 503 || is_gateway_error(*code));
         // A code that lived for three minutes does not show that the fault lasted any longer.
         let life = group.counts.latest - group.counts.recorded;
         let has_lasted = match group.status {

@@ -138,7 +138,7 @@ mod tests {
         for error in ["429", "503"] {
             assert_eq!(paused(error, true), Some(FAILURES_BEFORE_PAUSE), "{error}");
         }
-        for error in ["422", "500", "502", "504", "protocol", "authentication_failed", "signing_key"] {
+        for error in ["422", "500", "502", "504", "521", "protocol", "authentication_failed", "signing_key"] {
             assert_eq!(paused(error, true), None, "{error}");
         }
     }
