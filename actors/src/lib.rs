@@ -117,7 +117,7 @@ pub mod internal {
     pub use crate::local_wait::{LocalWaitError, finish_locally, wait_locally};
     pub use crate::ports::ClaimFacts;
     pub use crate::reason::stored_reason_names;
-    pub use crate::report::{Receipt, Report};
+    pub use crate::report::{EnhancedStatus, Receipt, Report};
     pub use crate::retry_wait::{MIN_TIME_LEFT_FOR_RETRY, WaitLimits};
     pub use crate::running::{
         Leftovers, attempt_deadline, attempt_start, attempted_delivery, begin_test_attempt, channel_backoff,

@@ -11,6 +11,8 @@ use crate::reason::{ErrorKind, ReplyCode};
 pub struct Report {
     /// The code of the response.
     pub code: Option<ReplyCode>,
+    /// The enhanced status code of a relay's refusal.
+    pub enhanced_status: Option<EnhancedStatus>,
     /// The stored name of the error's cause.
     pub cause: Option<&'static str>,
     /// Whether the request had a connection, so that a failure may be about its message. `None` if the transport's
@@ -24,6 +26,16 @@ pub struct Report {
     pub not_sent: Option<&'static ErrorKind>,
     /// When the attempt ended. The verdict's wait counts from then.
     pub ended_at: Option<Instant>,
+}
+
+/// An enhanced status code (RFC 3463) without its class, which the basic code says too. It has only numbers, so it
+/// names nobody.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct EnhancedStatus {
+    /// What the status is about, such as 1 for an address.
+    pub subject: u16,
+    /// The precise status within its subject.
+    pub detail: u16,
 }
 
 /// A relay can accept a message and then drop it. The receipt says where to look for it, and under which id.

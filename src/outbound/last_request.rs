@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use postrider_actors::ReplyCode;
-use postrider_actors::internal::{Receipt, with_current_report};
+use postrider_actors::internal::{EnhancedStatus, Receipt, with_current_report};
 
 use crate::model::cause::ErrorCause;
 use crate::model::receipt::ProviderMessageId;
@@ -21,6 +21,11 @@ pub(crate) fn set_last_cause(cause: Option<ErrorCause>) {
     with_current_report(|report| report.cause = cause.map(ErrorCause::as_str));
 }
 
+/// Notes the enhanced status code of a relay's refusal.
+pub(crate) fn set_enhanced_status(status: Option<EnhancedStatus>) {
+    with_current_report(|report| report.enhanced_status = status);
+}
+
 /// Notes that a relay has accepted the attempt's mail. `relay` is its URL without the login.
 pub(crate) fn set_receipt(relay: String, id: Option<ProviderMessageId>) {
     let receipt = Receipt { relay, provider_message_id: id.map(String::from) };
@@ -30,6 +35,7 @@ pub(crate) fn set_receipt(relay: String, id: Option<ProviderMessageId>) {
 /// Forgets the request before this one, because the sender may end the attempt before this one has a response.
 pub(super) fn begin_request() {
     set_last_code(None);
+    set_enhanced_status(None);
     set_request_sent(false);
 }
 

@@ -63,7 +63,7 @@ pub use dns::NameFiles;
 pub use exchange::{MAX_HEAD_BYTES, MAX_HEADERS};
 pub use https::{HttpsClient, HttpsConfig, HttpsSetupError};
 pub use judge::{classify, judge};
-pub(crate) use last_request::{last_cause, set_last_cause, set_last_code, set_receipt};
+pub(crate) use last_request::{last_cause, set_enhanced_status, set_last_cause, set_last_code, set_receipt};
 pub use private_networks::NotPrivate;
 pub use reply::{MAX_BODY_BYTES, Reply, ReplyBody};
 pub use resolver::MAX_ADDRESSES_TRIED;

@@ -113,6 +113,7 @@ pub(super) use count_unfinished;
 /// The position of each field in an entry of a delivery's `history`. `postrider.with_attempt` writes the fields with
 /// spaces between them, as in `2 1800000000000 12 retried ab12cd34 503`. The `detail` is the cause of the error if one
 /// is known, or else the code of the answer. After a cause, that code is an eighth word, which no statement reads.
+/// A relay's enhanced status code follows the code.
 macro_rules! attempt_position {
     (number) => {
         1

@@ -79,6 +79,7 @@ pub async fn read_explanation(
         lines.push(ExplanationLine::of_diagnosis(&own.diagnosis));
     }
     lines.extend(own.reasons.iter().filter_map(|why| own.detail_line(why, Some(receipt), now)));
+    lines.extend(own.enhanced_code.as_deref().map(ExplanationLine::of_enhanced_code));
 
     if let Some(other_id) = own.reasons.iter().find_map(Why::other)
         && let Some(other) = DeliveryReasons::read(connection, other_id, policies).await?
@@ -97,12 +98,28 @@ impl ExplanationLine {
     fn of_diagnosis(diagnosis: &Diagnosis) -> Self {
         Self { text: diagnosis.sentence.clone(), other: None, is_about_other: false }
     }
+
+    /// The second number says what the code is about (RFC 3463 3).
+    fn of_enhanced_code(code: &str) -> Self {
+        let about = match code.split('.').nth(1) {
+            Some("1") => ", which is about an address",
+            Some("2") => ", which is about the mailbox",
+            Some("3") => ", which is about the mail system",
+            Some("4") => ", which is about the network or the route",
+            Some("5") => ", which is about the protocol",
+            Some("6") => ", which is about the content",
+            Some("7") => ", which is about a policy, such as a block",
+            _ => "",
+        };
+        Self { text: format!("The relay's last reply had the status {code}{about}."), other: None, is_about_other: false }
+    }
 }
 
 struct DeliveryReasons {
     diagnosis: Diagnosis,
     reasons: Vec<Why>,
     expires: Option<Why>,
+    enhanced_code: Option<String>,
     now: DateTime<Utc>,
 }
 
@@ -120,6 +137,8 @@ struct WaitDetails {
     before: i64,
     behind: i64,
     earlier_mail: Option<Uuid>,
+    /// That of the last attempt, if a relay has refused it.
+    enhanced_code: Option<String>,
 }
 
 impl DeliveryReasons {
@@ -165,6 +184,7 @@ impl DeliveryReasons {
                 diagnosis: finding.diagnosis,
                 reasons,
                 expires: expires_at.map(Why::Expires),
+                enhanced_code: details.enhanced_code,
                 now: details.now,
             }))
         })
@@ -185,7 +205,8 @@ async fn read_wait_details(connection: &mut PgConnection, id: DeliveryId) -> Res
                 ", estimate_in_flight!("w.channel", "w.owner", "$2"), " as owners_attempts, k.head, k.before, k.behind,
                 case when w.channel = any ($4) then postrider.earlier_mail(
                     of_channel => w.channel, of_owner => w.owner, recorded => w.created_at, lease => null, large => $3, is_claim => false)
-                 end as earlier_mail
+                 end as earlier_mail,
+                pg_catalog.substring(w.history[pg_catalog.cardinality(w.history)], ' ([45][.][0-9]+[.][0-9]+)$') as enhanced_code
            from postrider.deliveries w
           cross join lateral (
                 select (pg_catalog.array_agg(k.id order by k.ordinal))[1] as head,

@@ -1,6 +1,6 @@
 //! Reads the report of an ended attempt: the values for its row, and the signal for the scheduler.
 
-use postrider_actors::internal::Receipt;
+use postrider_actors::internal::{EnhancedStatus, Receipt};
 use postrider_actors::{Ended, Reason, Verdict};
 
 use crate::model::cause::ErrorCause;
@@ -33,6 +33,17 @@ pub(super) fn error_cause(ended: &Ended<Effect>) -> Option<ErrorCause> {
     match ended.verdict {
         Verdict::Retry { reason, .. } | Verdict::Defer { reason, .. } | Verdict::Failed { reason } => {
             ErrorCause::of_report(&ended.report).filter(|cause| cause.can_explain(reason))
+        }
+        _ => None,
+    }
+}
+
+/// The code of a relay's refusal with its enhanced status code, as in `550 5.1.1`.
+pub(super) fn enhanced_code(ended: &Ended<Effect>) -> Option<String> {
+    let EnhancedStatus { subject, detail } = ended.report.enhanced_status?;
+    match ended.verdict {
+        Verdict::Retry { reason: Reason::Code(code), .. } | Verdict::Failed { reason: Reason::Code(code) } => {
+            Some(format!("{} {}.{subject}.{detail}", code.get(), code.get() / 100))
         }
         _ => None,
     }

@@ -31,7 +31,7 @@ use crate::queue::claim::claimed_row;
 use crate::queue::claim::give_back::TokenMark;
 use crate::queue::ordering::unblock::{EndedOrderedDelivery, UnblockCounts};
 use crate::queue::outcome::effect::Effect;
-use crate::queue::outcome::report::{error_cause, receipt, response_code};
+use crate::queue::outcome::report::{enhanced_code, error_cause, receipt, response_code};
 use crate::queue::rows::interval;
 use crate::queue::scheduler::ClaimedDelivery;
 
@@ -240,7 +240,12 @@ pub(super) fn outcome_columns(outcomes: &[&Ended<Effect>]) -> OutcomeColumns {
             None => reason.to_string(),
         });
         let took = outcome.timing.sent_in.unwrap_or_default().as_millis().try_into().unwrap_or(i32::MAX);
-        (outcome.delivery.as_uuid(), name, error, took, response_code(outcome))
+
+        // The history ends an entry with the code. An enhanced code must follow it, so both travel with the error.
+        match error.as_ref().zip(enhanced_code(outcome)) {
+            Some((error, codes)) => (outcome.delivery.as_uuid(), name, Some(format!("{error} {codes}")), took, None),
+            None => (outcome.delivery.as_uuid(), name, error, took, response_code(outcome)),
+        }
     };
     outcomes.iter().map(row).collect()
 }

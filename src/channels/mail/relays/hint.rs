@@ -5,6 +5,7 @@
 use std::ops::RangeInclusive;
 
 use postrider_actors::ErrorKind;
+use postrider_actors::internal::EnhancedStatus;
 
 use super::judge::SmtpStep;
 use super::limit::RelayLimit;
@@ -156,31 +157,22 @@ const ENHANCED_STATUS_HINTS: [(u16, RangeInclusive<u16>, RefusalHint); 18] = [
     (7, 700..=750, RefusalHint::SenderRefused),
 ];
 
-/// An enhanced status code without its class, which the basic code says too.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct EnhancedStatus {
-    subject: u16,
-    detail: u16,
+/// Reads the enhanced status code at the start of a line's text. `None` if there is none, or if its class is not that
+/// of the basic code `code`.
+pub(super) fn parse_enhanced_status(code: u16, text: &[u8]) -> Option<EnhancedStatus> {
+    let word = text.split(|byte| *byte == b' ').next()?;
+    let mut parts = std::str::from_utf8(word).ok()?.split('.').map(parse_status_number);
+    let class = parts.next()??;
+    let subject = parts.next()??;
+    let detail = parts.next()??;
+    (parts.next().is_none() && class == code / 100).then_some(EnhancedStatus { subject, detail })
 }
 
-impl EnhancedStatus {
-    /// Reads the code at the start of a line's text. `None` if there is none, or if its class is not that of the basic
-    /// code `code`.
-    pub(super) fn parse(code: u16, text: &[u8]) -> Option<Self> {
-        let word = text.split(|byte| *byte == b' ').next()?;
-        let mut parts = std::str::from_utf8(word).ok()?.split('.').map(parse_status_number);
-        let class = parts.next()??;
-        let subject = parts.next()??;
-        let detail = parts.next()??;
-        (parts.next().is_none() && class == code / 100).then_some(Self { subject, detail })
-    }
-
-    pub(super) fn hint(self) -> Option<RefusalHint> {
-        let is_it = |(subject, details, _): &&(u16, RangeInclusive<u16>, RefusalHint)| {
-            *subject == self.subject && details.contains(&self.detail)
-        };
-        ENHANCED_STATUS_HINTS.iter().find(is_it).map(|(.., hint)| *hint)
-    }
+pub(super) fn hint_of_status(status: EnhancedStatus) -> Option<RefusalHint> {
+    let is_it = |(subject, details, _): &&(u16, RangeInclusive<u16>, RefusalHint)| {
+        *subject == status.subject && details.contains(&status.detail)
+    };
+    ENHANCED_STATUS_HINTS.iter().find(is_it).map(|(.., hint)| *hint)
 }
 
 /// One to three digits (RFC 3463 2).
@@ -194,7 +186,7 @@ mod tests {
     use super::*;
 
     fn hint(code: u16, text: &str) -> Option<RefusalHint> {
-        EnhancedStatus::parse(code, text.as_bytes())?.hint()
+        hint_of_status(parse_enhanced_status(code, text.as_bytes())?)
     }
 
     #[test]
@@ -236,7 +228,7 @@ mod tests {
             assert_eq!(hint(550, text), Some(RefusalHint::NoMailbox), "{text}");
         }
         for text in ["5.2.1", "5.2.3", "5.4.1", "5.7.1", "5.7.26", "5.7.504", "5.7.509"] {
-            assert!(EnhancedStatus::parse(550, text.as_bytes()).is_some(), "{text}");
+            assert!(parse_enhanced_status(550, text.as_bytes()).is_some(), "{text}");
             assert_eq!(hint(550, text), None, "{text}");
         }
     }

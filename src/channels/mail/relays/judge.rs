@@ -3,6 +3,7 @@
 //! to the next relay.
 
 use mail_send::Error;
+use postrider_actors::internal::EnhancedStatus;
 use postrider_actors::{Reason, ReplyCode};
 
 use super::hint::RefusalHint;
@@ -44,6 +45,7 @@ pub(super) struct RelaySendError {
     pub(super) step: SmtpStep,
     pub(super) reason: Reason,
     pub(super) hint: Option<RefusalHint>,
+    pub(super) status: Option<EnhancedStatus>,
     /// An operator sees this beside the reason.
     pub(super) cause: Option<ErrorCause>,
     /// The session ended before the message. A kept connection may only have been idle for too long, or have carried
@@ -115,6 +117,7 @@ impl RelaySendError {
             step,
             reason,
             hint,
+            status: None,
             cause,
             is_stale: false,
             affects_other_mail: false,

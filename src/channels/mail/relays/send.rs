@@ -30,7 +30,7 @@ use super::wire;
 use crate::channels::mail::Message;
 use crate::model::cause::ErrorCause;
 use crate::model::error_kinds::NO_STARTTLS;
-use crate::outbound::{NameFiles, set_last_cause, tls};
+use crate::outbound::{NameFiles, set_enhanced_status, set_last_cause, tls};
 use crate::telemetry::metrics::{self, RelayList};
 
 /// A mail that waits no longer than this for its turn at one relay skips the relays that have just failed.
@@ -195,6 +195,7 @@ impl Smtp {
             }
         };
         set_last_cause(cause);
+        set_enhanced_status(if let RelayOutcome::Refused(error, _) = result { error.status } else { None });
         outcome
     }
 

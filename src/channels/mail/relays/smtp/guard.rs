@@ -68,6 +68,8 @@ pub(crate) struct GuardedStream<S> {
     output: Vec<u8>,
     /// The hint of the last reply.
     hint: Option<RefusalHint>,
+    /// The enhanced status code of the last reply.
+    status: Option<EnhancedStatus>,
     /// The start of the last reply as the relay sent it, for the log of refusals.
     text: Vec<u8>,
     /// A reply has shown that the relay is Exim.
@@ -87,6 +89,7 @@ impl<S> GuardedStream<S> {
             input,
             output,
             hint: None,
+            status: None,
             text: Vec::new(),
             is_exim: false,
         }
@@ -106,6 +109,7 @@ impl<S> GuardedStream<S> {
     pub(crate) fn expect_next_reply(&mut self) {
         self.next_speaker = NextSpeaker::Relay;
         self.hint = None;
+        self.status = None;
         self.text.clear();
     }
 
@@ -114,7 +118,8 @@ impl<S> GuardedStream<S> {
         if matches!(reason, Reason::Code(_)) {
             refusal_log::write(step_name(step), &self.text);
         }
-        RelaySendError::new(step, reason, self.hint)
+        let status = self.status.filter(|_| matches!(reason, Reason::Code(_)));
+        RelaySendError { status, ..RelaySendError::new(step, reason, self.hint) }
     }
 
     /// The inner stream, for a TLS handshake.
@@ -134,7 +139,9 @@ impl<S> GuardedStream<S> {
                 self.text.push(*byte);
             }
             if let Some(reply) = self.reader.push(*byte)? {
-                (self.output, self.hint) = (reply.wire, reply.hint);
+                self.output = reply.wire;
+                self.hint = reply.hint;
+                self.status = reply.status;
                 self.is_exim |= reply.is_from_exim;
                 break;
             }

@@ -1,8 +1,9 @@
 //! Parses a relay's replies (RFC 5321 4.2) byte by byte.
 
 use postrider_actors::ReplyCode;
+use postrider_actors::internal::EnhancedStatus;
 
-use crate::channels::mail::relays::hint::{EnhancedStatus, RefusalHint, WeakHintScanner};
+use crate::channels::mail::relays::hint::{RefusalHint, WeakHintScanner, hint_of_status, parse_enhanced_status};
 
 /// The most bytes of one reply, line ends included. A longer reply is malformed.
 pub const MAX_REPLY_BYTES: usize = 128 * 1024;
@@ -28,6 +29,7 @@ pub(crate) struct SmtpReply {
     pub(crate) code: ReplyCode,
     /// By its words, or else by its first enhanced status code. A dead address stays dead, whatever words it has.
     pub(crate) hint: Option<RefusalHint>,
+    pub(crate) status: Option<EnhancedStatus>,
     pub(crate) is_from_exim: bool,
     /// The reply in the form that mail-send reads: CRLF after each line, a space after the last code, only printable
     /// ASCII. The text is dropped unless a client must read it.
@@ -81,7 +83,7 @@ impl ReplyReader {
 
         // Stalwart's refusal to relay has the status for a domain that does not exist, so ignore that status.
         if !line.text.starts_with(b"5.1.2 Relay not allowed") {
-            self.status = self.status.or_else(|| EnhancedStatus::parse(code, &line.text));
+            self.status = self.status.or_else(|| parse_enhanced_status(code, &line.text));
         }
         if code >= 400 {
             // The last line decides: Exim explains a refused sender with the words for a dead address first.
@@ -98,11 +100,11 @@ impl ReplyReader {
 
         let code = ReplyCode::new(code).ok_or(MalformedReplyError)?;
         let wire = std::mem::take(&mut self.wire);
-        let by_status = self.status.and_then(EnhancedStatus::hint);
+        let by_status = self.status.and_then(hint_of_status);
         // The text outranks the enhanced status, unless the status says that the mailbox does not exist.
         let by_text = self.text_hint.filter(|_| by_status != Some(RefusalHint::NoMailbox));
         let hint = by_text.or(by_status).or(self.weak_hints.hint());
-        let reply = SmtpReply { code, hint, is_from_exim: self.is_from_exim, wire };
+        let reply = SmtpReply { code, hint, status: self.status, is_from_exim: self.is_from_exim, wire };
         *self = Self::default();
         Ok(Some(reply))
     }

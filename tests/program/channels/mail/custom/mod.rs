@@ -226,6 +226,30 @@ async fn a_host_can_replace_the_mark_of_automatic_mail() {
 }
 
 #[tokio::test]
+async fn explain_shows_the_enhanced_code_of_a_refusal_and_none_of_its_text() {
+    let post = Post::start(temp_dir(), "").await;
+    let url = post.database.url();
+    for (address, reply, state, line) in [
+        ("typo@rcpt.example", "550 5.1.1 Zq71", "failed 550", Some("status 5.1.1, which is about an address.")),
+        ("later@rcpt.example", "450 4.2.1 Zq71", "pending 450", Some("status 4.2.1, which is about the mailbox.")),
+        ("plain@rcpt.example", "450 Zq71 5.1.1", "pending 450", None),
+    ] {
+        post.mailbox.refuse_saying(address, reply);
+        let id = post.send(Mail::new("Reset", "Link").to(address)).await;
+        post.becomes(id, state).await;
+
+        let id = id.to_string();
+        let explained = run(&["deliveries", "explain", &id, "--database-url", &url]).await.ok();
+        let found = explained.lines().find_map(|line| line.strip_prefix("The relay's last reply had the "));
+        assert_eq!(found, line, "{explained}");
+        assert!(!explained.contains("Zq71"), "{explained}");
+        let shown = run(&["deliveries", "show", &id, "--json", "--database-url", &url]).await.json();
+        assert_eq!(shown["history"][0]["code"].to_string(), reply[..3], "{shown}");
+    }
+    post.serve.terminate().await;
+}
+
+#[tokio::test]
 async fn bounces_go_to_the_address_of_the_senders_domain_or_else_to_the_first() {
     let settings = "POSTRIDER_MAIL_DOMAINS=shop.example,hop.example\n\
                     POSTRIDER_BOUNCE_ADDRESSES=back@mill.example, back@mail.shop.example";
