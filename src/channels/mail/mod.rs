@@ -55,7 +55,7 @@
 pub(crate) mod announcement;
 pub mod content;
 mod custom;
-mod dkim;
+pub(crate) mod dkim;
 mod email;
 pub mod links;
 mod mailer;

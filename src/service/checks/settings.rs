@@ -5,8 +5,9 @@ use postrider_actors::Reason;
 
 use super::check::CheckResult;
 use super::published_keys;
+use crate::channels::mail::dkim::{ED25519_ADVICE, ED25519_WARNING};
 use crate::channels::mail::relays::{KeyStatus, Smtp};
-use crate::keys::signing::SigningKeys;
+use crate::keys::signing::{SigningAlgorithm, SigningKeys};
 use crate::model::cause::ErrorCause;
 use crate::outbound::oauth::TokenError;
 use crate::service::plan::mail::{MailChannels, url_host};
@@ -27,6 +28,7 @@ pub async fn run_checks(settings: &Settings, jwks_uri: Option<&str>) -> Vec<Chec
     checks.extend(check_link_keys(settings));
     checks.extend(check_custom_mail(settings));
     checks.extend(check_missing_seal_key(settings));
+    checks.extend(check_dkim_algorithm(settings));
     checks.extend(check_webhook_key(settings));
     checks.extend(check_unused_admin_accounts(settings));
     #[cfg(feature = "service")]
@@ -82,6 +84,13 @@ fn check_custom_mail(settings: &Settings) -> Option<CheckResult> {
         Ok(_) => CheckResult::pass(CHECK_NAME, "seal keys, domains and templates can be used"),
         Err(failure) => CheckResult::from_failure(CHECK_NAME, &failure),
     })
+}
+
+/// `None` unless a domain's mail is signed by Ed25519.
+pub(crate) fn check_dkim_algorithm(settings: &Settings) -> Option<CheckResult> {
+    let mut keys = settings.dkim_keys().filter_map(|key| key.read_signing_key().ok());
+    let has_ed25519 = keys.any(|key| key.algorithm() == SigningAlgorithm::EdDsa);
+    has_ed25519.then(|| CheckResult::warn("DKIM", ED25519_WARNING, ED25519_ADVICE))
 }
 
 /// `None` if there is a seal key or `none`, or no mail is sent.

@@ -18,6 +18,12 @@ impl Settings {
         build_renderer(letterhead, self.mail_templates.as_deref())
     }
 
+    /// The DKIM keys of the default sender's domain and of the others.
+    pub(crate) fn dkim_keys(&self) -> impl Iterator<Item = Key> {
+        let files = self.mail_domains.iter().filter_map(|given| split_mail_domain(given).get(2).copied());
+        self.dkim_key.clone().into_iter().chain(files.map(Key::file))
+    }
+
     /// Lets `mailer` send from the domains. `adjust` applies the settings that all signatures share.
     pub(crate) fn allow_sender_domains(
         &self,
@@ -32,7 +38,7 @@ impl Settings {
                 || Failure::new(Exit::Usage, format!("cannot use --mail-domain (POSTRIDER_MAIL_DOMAINS) {domain}"));
             let refused = |error: &dyn std::error::Error| failure().because(error);
             let expected = || failure().advise("write it as shop.example, or as shop.example:SELECTOR:KEYFILE");
-            let (domain, dkim) = match given.splitn(3, ':').map(str::trim).collect::<Vec<_>>()[..] {
+            let (domain, dkim) = match split_mail_domain(given)[..] {
                 [domain] => (domain, None),
                 [domain, selector, file] => {
                     let key = Key::file(file).read_signing_key().map_err(|error| refused(&error))?;
@@ -44,6 +50,11 @@ impl Settings {
             mailer.with_domain(domain, dkim).map_err(|_| expected())
         })
     }
+}
+
+/// Splits `DOMAIN:SELECTOR:KEYFILE`.
+fn split_mail_domain(given: &str) -> Vec<&str> {
+    given.splitn(3, ':').map(str::trim).collect()
 }
 
 /// Checks the templates: the built-in ones, with those of `folder` laid over them.

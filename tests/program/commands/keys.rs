@@ -76,3 +76,30 @@ async fn a_dkim_record_is_a_line_of_a_zone_file_in_strings_of_255_octets_at_most
     let refused = run(&record("idp example", "s1", &key).each_ref().map(String::as_str)).await;
     refused.failed(2, &["the DKIM domain is not a host name"]);
 }
+
+#[tokio::test]
+async fn a_dkim_key_that_gmail_does_not_verify_gets_a_warning() {
+    const WARNING: &str = "Gmail and Outlook do not verify Ed25519";
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
+    let url = database.url();
+    let mailbox = postrider::local::mailbox::Mailbox::start(None).await.unwrap();
+    let relay = format!("smtp+plain://{}", mailbox.address());
+    let mail = ["--database-url", &url, "--smtp-url", &relay, "--mail-from", "post@mill.example"];
+    let mail = [&mail[..], &["--name-server", "127.0.0.1:9"]].concat();
+
+    for (algorithm, is_warned) in [("EdDSA", true), ("RS256", false)] {
+        let key = scratch.arg(algorithm);
+        run(&["keys", "generate", "--algorithm", algorithm, &key]).await.ok();
+        let record = run(&["keys", "dkim-record", "--domain", "mill.example", "--selector", "s1", &key]).await;
+        assert_eq!(record.stderr.contains(WARNING), is_warned, "{}", record.stderr);
+
+        let other_domain = format!("shop.example:s1:{key}");
+        let checked = run(&[&["doctor", "--mail-domain", &other_domain], &mail[..]].concat()).await.stdout;
+        assert_eq!(checked.contains(WARNING), is_warned, "{checked}");
+
+        let flags = [&["--dkim-key", &key, "--dkim-selector", "s1"], &mail[..]].concat();
+        let serve = support::program::Serve::start(&scratch, &flags).await;
+        assert_eq!(serve.stderr().contains(WARNING), is_warned, "{}", serve.stderr());
+        serve.terminate().await;
+    }
+}

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::Subcommand;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use postrider::channels::mail::DkimSigner;
+use postrider::internal::{ED25519_ADVICE, ED25519_WARNING};
 use postrider::keys::link_key::{LinkKey, LinkKeyProblem};
 use postrider::keys::signing::{KeyFile, KeyProblem, SigningAlgorithm, SigningKey, SigningKeys};
 
@@ -47,7 +48,7 @@ pub(crate) enum KeysCommand {
         /// The selector: the name under which the key is published.
         #[arg(long, env = "POSTRIDER_DKIM_SELECTOR", value_name = "NAME")]
         selector: String,
-        /// The file with the private key, RSA or Ed25519.
+        /// The file with the private key, RSA or Ed25519. Gmail and Outlook verify only RSA.
         file: PathBuf,
     },
     /// Print the public keys as a JSON Web Key Set, for the issuer to publish.
@@ -86,6 +87,9 @@ pub(crate) fn run(command: &KeysCommand) -> Result<String, Failure> {
         KeysCommand::HashPassword { name, role } => credentials::hash_password_from_stdin(name, *role),
         KeysCommand::DkimRecord { domain, selector, file } => {
             let key = SigningKey::from_pem_file(file).or_exit(Exit::Usage)?;
+            if key.algorithm() == SigningAlgorithm::EdDsa {
+                print_stderr(format!("warning: {ED25519_WARNING}; {ED25519_ADVICE}"));
+            }
             let signer = DkimSigner::new(domain, selector, key).or_exit(Exit::Usage)?;
             let record = signer.record().or_exit(Exit::Failed)?;
             Ok(format!("{}. TXT {}\n", signer.record_name(), format_txt_record(&record)))

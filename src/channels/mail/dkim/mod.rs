@@ -53,19 +53,26 @@ const SIGNED_HEADERS: [&str; 33] = [
 const RELAY_REPLACED_HEADERS: [&str; 3] = ["date", "message-id", "feedback-id"];
 const SIGNATURE_HEADER: &str = "DKIM-Signature";
 
+/// The problem of an Ed25519 key. Other signers add such a signature only beside one by RSA.
+pub const ED25519_WARNING: &str = "Gmail and Outlook do not verify Ed25519, so to them mail with this DKIM key is unsigned";
+/// The remedy for [`ED25519_WARNING`].
+pub const ED25519_ADVICE: &str = "sign with an RSA key from `postrider keys generate --algorithm RS256 FILE`";
+
 /// Signs messages for a domain.
 ///
 /// Use it only if the relay does not sign: one signature by the domain of `From` is enough (RFC 7489 3.1). A message
 /// gets the same signature in every attempt, so the signature carries no time.
 ///
+/// Choose an RSA key, because Gmail and Outlook do not verify Ed25519.
+///
 /// ```
 /// use postrider::channels::mail::DkimSigner;
 /// use postrider::keys::signing::{SigningAlgorithm, SigningKey};
 ///
-/// let key = SigningKey::generate(SigningAlgorithm::EdDsa)?;
+/// let key = SigningKey::generate(SigningAlgorithm::Rs256)?;
 /// let signer = DkimSigner::new("example.com", "postrider2026", key)?;
 /// assert_eq!(signer.record_name(), "postrider2026._domainkey.example.com");
-/// assert!(signer.record()?.starts_with("v=DKIM1; k=ed25519; p="));
+/// assert!(signer.record()?.starts_with("v=DKIM1; k=rsa; p="));
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Debug)]
