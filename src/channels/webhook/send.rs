@@ -48,7 +48,7 @@ pub async fn send(
 /// post.send(transaction, postrider::WebhookEvent::new("acme", "invoice.paid", &data)).await?;
 /// # Ok(()) }
 /// ```
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 #[doc(alias = "send_webhook")]
 pub struct WebhookEvent<'a> {
     owner: &'a str,
@@ -56,7 +56,7 @@ pub struct WebhookEvent<'a> {
     data: &'a Value,
     delay: Duration,
     traceparent: Option<TraceParent>,
-    reference: Option<&'a str>,
+    reference: Option<String>,
 }
 
 impl std::fmt::Debug for WebhookEvent<'_> {
@@ -116,15 +116,16 @@ impl<'a> WebhookEvent<'a> {
     /// ```
     /// use postrider::WebhookEvent;
     ///
-    /// let data = serde_json::json!({ "invoice": 7 });
-    /// let event = WebhookEvent::new("acme", "invoice.paid", &data).with_reference("invoice 7");
+    /// let invoice = 7;
+    /// let data = serde_json::json!({ "invoice": invoice });
+    /// let event = WebhookEvent::new("acme", "invoice.paid", &data).with_reference(format!("invoice {invoice}"));
     /// ```
-    pub fn with_reference(self, reference: &'a str) -> Self {
-        Self { reference: Some(reference), ..self }
+    pub fn with_reference(self, reference: impl Into<String>) -> Self {
+        Self { reference: Some(reference.into()), ..self }
     }
 
     pub(crate) fn into_statement(self) -> Result<Statement, Refusal> {
-        Refusal::check_no_nul([self.owner, self.event_type].into_iter().chain(self.reference))?;
+        Refusal::check_no_nul([self.owner, self.event_type].into_iter().chain(self.reference.as_deref()))?;
         let arguments = json!({
             "owner": self.owner,
             "type": self.event_type,
