@@ -3,9 +3,9 @@
 pub use crate::channels::about::{About, Topic, Withheld, about, topics};
 pub use crate::channels::logout::form::{FORM_CONTENT_TYPE, logout_token_form};
 pub use crate::channels::mail::announcement::reference_announcement;
+pub use crate::channels::mail::dkim::{ED25519_ADVICE, ED25519_WARNING};
 pub use crate::channels::mail::message::check_header_text;
 pub use crate::channels::mail::needed_keys::{NeededKey, needed_keys};
-pub use crate::channels::mail::dkim::{ED25519_ADVICE, ED25519_WARNING};
 pub use crate::channels::mail::receivers::TEST_PAGE;
 pub use crate::channels::old_url::old_url_note;
 pub use crate::channels::receivers::{

@@ -10,11 +10,11 @@ use super::{
     AccountId, AddressId, AnnouncementId, NotificationId, RecoveryId, SessionId, clients, preferences,
     reference_lookups,
 };
-use crate::identity::directory::{NO_INBOX, TokenDigest};
 use crate::identity::directory::{
     Addressee, AnnouncementMail, Directory, LinkRecipient, LogoutOptions, NotificationMail, RecoveryRecipient,
     SessionClient,
 };
+use crate::identity::directory::{NO_INBOX, TokenDigest};
 use crate::queue::pooler::statement;
 
 /// The reference domain, for use as the directory of Postrider's own channels.

@@ -59,7 +59,7 @@ const CODES_AND_MESSAGES: [(ErrorCause, &str, &str); 27] = [
     (
         ErrorCause::CertificateUntrusted,
         "tls_untrusted",
-        "the receiver's certificate is not trusted; pass it or its authority to `serve` with --extra-roots \
+        "the receiver's certificate is not trusted; give it or its authority to each replica with --extra-roots \
          (POSTRIDER_EXTRA_ROOTS), or have the receiver send its whole chain; in Rust, the setting is extra_roots",
     ),
     (

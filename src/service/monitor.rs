@@ -73,7 +73,10 @@ fn log_ping(failure: Option<Reason>) {
         return;
     };
     let next = match reason {
-        Reason::RefusedDestination => "its address is not public: name its network in POSTRIDER_PRIVATE_NETWORKS",
+        Reason::RefusedDestination => {
+            "its address is not public: name its network in POSTRIDER_PRIVATE_NETWORKS, or this machine's in \
+             --allow-network-for-tests-and-demos"
+        }
         Reason::Tls => "if no public authority issued its certificate, set POSTRIDER_EXTRA_ROOTS",
         _ => "check the monitor and POSTRIDER_MONITOR_URL",
     };

@@ -9,7 +9,6 @@ use postrider_actors::{Delivery, Outcome, Reason};
 use serde_json::Value;
 use tokio::time::Instant;
 
-use crate::model::http_statuses::is_gateway_error;
 use super::authorization::Authorization;
 use super::body::{BodyError, BodySelection, ParsedBody, Resource, SearchFilter};
 use super::content::quote_filter_value;
@@ -19,6 +18,7 @@ use super::response::{MEDIA_TYPE, ScimResponse, UNAUTHORIZED_RETRY_DELAY};
 use super::subject::Subject;
 use crate::identity::directory::ids::DestinationId;
 use crate::model::error_kinds::{NOT_SCIM, UNCONFIRMED_DELETION};
+use crate::model::http_statuses::is_gateway_error;
 use crate::model::mutex::IgnorePoison;
 use crate::outbound::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue, IF_MATCH};
 use crate::outbound::oauth::{FETCH_RETRY_DELAY, TokenError};
@@ -385,7 +385,8 @@ impl ScimPeer<'_> {
                 Outcome::Succeeded if response.body.is_ok() => return Ok(true),
                 // Some destinations fail at a list without a filter, and answer the next probe.
                 outcome @ Outcome::Retry { .. }
-                    if response.retry_after.is_some() || !(response.status() == 500 || is_gateway_error(response.status())) =>
+                    if response.retry_after.is_some()
+                        || !(response.status() == 500 || is_gateway_error(response.status())) =>
                 {
                     return Err(outcome);
                 }

@@ -2,7 +2,6 @@
 
 use postrider_actors::{Outcome, Reason};
 
-use crate::model::http_statuses::is_gateway_timeout;
 use super::body::{BodyError, BodySelection};
 use super::content::EXTERNAL_ID_ATTRIBUTE;
 use super::link_proof::is_numbered_id;
@@ -16,6 +15,7 @@ use super::request::{Answer, Form, Purpose};
 use super::shown::{Shown, Source};
 use super::subject::Subject;
 use super::tried::UserState;
+use crate::model::http_statuses::is_gateway_timeout;
 
 impl Provisioner<'_> {
     pub(super) async fn read(&mut self, change: &mut Change<'_>, read: Read) -> StepResult<()> {
@@ -252,7 +252,9 @@ impl Provisioner<'_> {
 /// Whether a destination that is running may fail this read in every attempt.
 fn is_about_the_read(outcome: Outcome) -> bool {
     match outcome {
-        Outcome::Retry { reason: Reason::Code(status), not_before: None } => status.get() == 500 || is_gateway_timeout(status.get()),
+        Outcome::Retry { reason: Reason::Code(status), not_before: None } => {
+            status.get() == 500 || is_gateway_timeout(status.get())
+        }
         outcome => outcome == Outcome::retry(Reason::Timeout),
     }
 }

@@ -213,7 +213,8 @@ pub(super) async fn synchronise_except(
 }
 
 /// Judges `users` again after their deliveries were cancelled. One may have left or joined since her verdict, and her
-/// group's attempt records nothing for a user whose delivery waits.
+/// group's attempt records nothing for a user whose delivery waits. If the process dies just then, the next sync
+/// finds her. One transaction for both steps would keep hosts waiting for the ordering keys.
 async fn record_changed_users(
     connection: &mut PgConnection,
     recorder: &Recorder,

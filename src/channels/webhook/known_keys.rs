@@ -88,7 +88,7 @@ pub(super) async fn require_known_key(connection: &mut PgConnection, key: &Webho
     }
     Err(ReceiverError::refused_with_hint(
         "the endpoints' secrets come from another webhook key, so this key would give wrong ones",
-        "use the --webhook-key that `serve` had before; if it is lost, run \
+        "use the --webhook-key that the replicas had before; if it is lost, run \
          `postrider webhooks secret CUSTOMER --webhook-key NEW --new-key`, or in Rust call webhook::confirm_key",
     ))
 }
@@ -117,7 +117,7 @@ pub(super) async fn require_whole_rotation(
 
     Err(ReceiverError::refused_with_hint(
         "the last start had a further webhook key, and the endpoints' secrets may come from that one",
-        "pass each --webhook-key that `serve` has",
+        "pass each --webhook-key that the replicas have",
     ))
 }
 

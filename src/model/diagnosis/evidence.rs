@@ -47,7 +47,6 @@ use std::collections::HashSet;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use crate::model::http_statuses::is_gateway_error;
 use super::attempt_error::peer_noun;
 use super::health::{
     ChannelOutcomes, DeliveryHealth, MIN_AFFECTED_DELIVERIES, MIN_AFFECTED_RECIPIENTS, RecentSuccesses,
@@ -56,6 +55,7 @@ use super::rule::{DeliveryState, Finding};
 use super::{DelayCause, DeliverySituation, Party, Severity};
 use crate::model::cause::FaultScope;
 use crate::model::error_kinds::{API_UNAVAILABLE, KindTrait};
+use crate::model::http_statuses::is_gateway_error;
 use crate::model::names;
 
 /// A fault that has lasted for this long has survived some retries.
@@ -244,7 +244,8 @@ fn has_enough_witnesses(witnesses: &[OutageWitness<'_>], successes: &RecentSucce
 fn are_account_errors_channel_wide(witnesses: &[OutageWitness<'_>]) -> bool {
     // A provider also answers 403 for one number that it has blocked.
     let is_provider_wide = |error: &str| {
-        KindTrait::Unreached.applies_to(error) || error.parse().is_ok_and(|status| matches!(status, 401 | 402 | 500 | 503) || is_gateway_error(status))
+        KindTrait::Unreached.applies_to(error)
+            || error.parse().is_ok_and(|status| matches!(status, 401 | 402 | 500 | 503) || is_gateway_error(status))
     };
     count_distinct(witnesses, |finding| finding.group.account.as_ref()) >= MIN_AFFECTED_DELIVERIES
         || all_errors_match(witnesses, is_provider_wide)

@@ -29,7 +29,7 @@ engine_kinds! {
     Protocol = "protocol": Peer [],
         "the answer was not in the expected protocol; a proxy may have answered instead";
     RefusedDestination = "refused_destination": Peer [],
-        "the receiver's URL is not HTTPS, or leads to an address that is not public; `serve` allows a network of \
+        "the receiver's URL is not HTTPS, or leads to an address that is not public; a replica allows a network of \
          your own with --private-network (POSTRIDER_PRIVATE_NETWORKS), and this machine with \
          --allow-network-for-tests-and-demos 127.0.0.0/8";
     SigningKey = "signing_key": Service [],

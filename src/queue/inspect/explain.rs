@@ -111,7 +111,11 @@ impl ExplanationLine {
             Some("7") => ", which is about a policy, such as a block",
             _ => "",
         };
-        Self { text: format!("The relay's last reply had the status {code}{about}."), other: None, is_about_other: false }
+        Self {
+            text: format!("The relay's last reply had the status {code}{about}."),
+            other: None,
+            is_about_other: false,
+        }
     }
 }
 

@@ -10,6 +10,7 @@ use crate::host::channel::{ChannelPolicy, Channels};
 use crate::host::subsystem::{SetupError, SubsystemConfig};
 use crate::model::limits::Limits;
 use crate::model::names;
+use crate::model::policy::MAIL_CHANNELS;
 use crate::service::failure::{Exit, Failure};
 use crate::service::settings::{Settings, parse_retry_status};
 
@@ -114,10 +115,18 @@ impl Settings {
         let channel_flag = ("--channel-per-second", &self.channel_per_second[..], Some(names::ANNOUNCEMENT));
         for (flag, numbers, also_limited) in owner_flags.into_iter().chain([channel_flag]) {
             let is_named = |name: &str| channels_named_in(flag, numbers).any(|(_, named)| named.as_str() == name);
-            let free: Vec<&str> = others().filter(|name| Some(*name) != also_limited && !is_named(name)).collect();
-            if let Some((number, first)) = shared_value(numbers).zip(free.first()) {
-                let free = free.join(", ");
-                lines.push(format!("{flag} applies to {free} only if you name the channel, as in {first}={number}"));
+            let Some(number) = shared_value(numbers) else { continue };
+
+            // A flag or a variable can name only a built-in channel.
+            let free = others().filter(|name| Some(*name) != also_limited && !is_named(name));
+            let (mail, own): (Vec<&str>, Vec<&str>) = free.partition(|name| MAIL_CHANNELS.contains(name));
+            if let Some(first) = mail.first() {
+                let mail = mail.join(", ");
+                lines.push(format!("{flag} applies to {mail} only if you name the channel, as in {first}={number}"));
+            }
+            if !own.is_empty() {
+                let own = own.join(", ");
+                lines.push(format!("{flag} applies to {own} only if your code names the channel in Settings"));
             }
         }
         lines
@@ -271,6 +280,10 @@ mod tests {
                 "--hold-after applies to email, announcement only if you name the channel, as in email=9",
                 "--channel-per-second applies to email only if you name the channel, as in email=50",
             ]
+        );
+        assert_eq!(
+            parse_flags("--owner-per-second 10").describe_ineffective_flags(&["sms".to_owned()]),
+            ["--owner-per-second applies to sms only if your code names the channel in Settings"]
         );
     }
 

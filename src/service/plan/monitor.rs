@@ -5,6 +5,7 @@ use crate::outbound::{Destination, DestinationError};
 use crate::service::failure::{Exit, Failure};
 use crate::service::monitor::Monitor;
 use crate::service::settings::Settings;
+use crate::service::settings::networks::{ALLOW_NETWORK_FLAG, admitting_loopback_network};
 
 pub(in crate::service) const NOT_PINGED_MESSAGE: &str = "the monitor is not pinged, because --send is off";
 
@@ -12,11 +13,14 @@ pub(in crate::service) const NOT_PINGED_MESSAGE: &str = "the monitor is not ping
 pub(in crate::service) fn build_monitor(settings: &Settings) -> Result<Option<Monitor>, Failure> {
     let Some(url) = &settings.monitor_url else { return Ok(None) };
     let destination = Destination::parse_with(url, &settings.networks.policy()).map_err(|error| {
-        let next = match error {
-            DestinationError::RefusedAddress => {
-                "for a monitor in a network of your own, set --private-network (POSTRIDER_PRIVATE_NETWORKS)"
+        let next = match (error, admitting_loopback_network(url)) {
+            (DestinationError::RefusedAddress, Some(network)) => {
+                format!("for a monitor on this machine, set {ALLOW_NETWORK_FLAG} to {network}")
             }
-            _ => "copy the https URL for pings from your monitor",
+            (DestinationError::RefusedAddress, None) => {
+                "for a monitor in a network of your own, set --private-network (POSTRIDER_PRIVATE_NETWORKS)".to_owned()
+            }
+            _ => "copy the https URL for pings from your monitor".to_owned(),
         };
         Failure::new(Exit::Usage, "cannot use --monitor-url (POSTRIDER_MONITOR_URL)").because(&error).advise(next)
     })?;

@@ -6,7 +6,16 @@ use ipnet::IpNet;
 use crate::outbound::{AddressPolicy, Destination, DestinationError};
 use crate::service::failure::{Exit, Failure};
 
-const ALLOW_NETWORK_FLAG: &str = "--allow-network-for-tests-and-demos";
+pub(in crate::service) const ALLOW_NETWORK_FLAG: &str = "--allow-network-for-tests-and-demos";
+
+/// The value of that flag for `url`, if the URL leads to this machine.
+pub(in crate::service) fn admitting_loopback_network(url: &str) -> Option<&'static str> {
+    ["127.0.0.0/8", "::1/128"].into_iter().find(|network| {
+        let policy =
+            AddressPolicy::allowing_networks_for_tests_and_demos(network.parse::<IpNet>().into_iter().collect());
+        Destination::parse_with(url, &policy).is_ok()
+    })
+}
 
 /// Without these settings, only receivers with public addresses are contacted.
 #[derive(Debug, Clone, Args)]
@@ -73,12 +82,7 @@ impl Networks {
         if self.is_confined {
             return Ok(());
         }
-        let admitting_loopback_network = ["127.0.0.0/8", "::1/128"].into_iter().find(|network| {
-            let policy =
-                AddressPolicy::allowing_networks_for_tests_and_demos(network.parse::<IpNet>().into_iter().collect());
-            Destination::parse_with(url, &policy).is_ok()
-        });
-        let advice = match (error, admitting_loopback_network) {
+        let advice = match (error, admitting_loopback_network(url)) {
             (DestinationError::Scheme, _) => format!(
                 "a receiver on this machine needs https too, and `serve` then needs its certificate in --extra-roots \
                  and {ALLOW_NETWORK_FLAG} 127.0.0.0/8; the database of `postrider dev` accepts http://localhost"

@@ -230,8 +230,7 @@ impl Renderer {
         let mut letter = json!({ "service": self.service, "home": self.home });
         text_values.insert(LETTERHEAD_VARIABLE.to_owned(), letter.clone());
         // The values are clean already. Keep their direction marks.
-        let subject =
-            sanitize::clean_line(&registries.text.render(&subject_template_name(name), &text_values).ok()?);
+        let subject = sanitize::clean_line(&registries.text.render(&subject_template_name(name), &text_values).ok()?);
         let text = collapse_empty_lines(&registries.text.render(name, &text_values).ok()?);
         letter["subject"] = json!(subject);
         html_values.insert(LETTERHEAD_VARIABLE.to_owned(), letter);

@@ -54,7 +54,8 @@ const RELAY_REPLACED_HEADERS: [&str; 3] = ["date", "message-id", "feedback-id"];
 const SIGNATURE_HEADER: &str = "DKIM-Signature";
 
 /// The problem of an Ed25519 key. Other signers add such a signature only beside one by RSA.
-pub const ED25519_WARNING: &str = "Gmail and Outlook do not verify Ed25519, so to them mail with this DKIM key is unsigned";
+pub const ED25519_WARNING: &str =
+    "Gmail and Outlook do not verify Ed25519, so to them mail with this DKIM key is unsigned";
 /// The remedy for [`ED25519_WARNING`].
 pub const ED25519_ADVICE: &str = "sign with an RSA key from `postrider keys generate --algorithm RS256 FILE`";
 

@@ -27,8 +27,8 @@ pub(crate) struct FilterArguments {
     /// Only this owner.
     #[arg(long)]
     owner: Option<String>,
-    /// Only e-mail to this address, or to the account with this handle or id.
-    #[arg(long, value_name = "ADDRESS|HANDLE", conflicts_with = "owner")]
+    /// Only e-mail to this address, to any address of this @domain, or to the account with this handle or id.
+    #[arg(long, value_name = "ADDRESS|@DOMAIN|HANDLE", conflicts_with = "owner")]
     pub(super) to: Option<String>,
     /// Only the mail, logouts, security events and SCIM changes of the account with this id.
     #[arg(long, value_name = "ID")]

@@ -84,7 +84,9 @@ impl DeliveryView {
         let is_kept = *in_lane || matches!(self.reason.remedy, Some(Remedy::Release | Remedy::ReleaseRestored));
         match due_at.filter(|_| status == "pending" && leased_until.is_none() && !is_kept) {
             Some(due) => format!("due {}", messages::ago(due, now)),
-            None => format!("for {}", messages::ago(now.min(*status_since), now).trim_end_matches(" ago")),
+            // "For 7s" would read as the time that the delivery took.
+            None if matches!(status.as_str(), "succeeded" | "cancelled") => messages::ago(now.min(*status_since), now),
+            None => format!("for {}", messages::format_duration(now - *status_since)),
         }
     }
 

@@ -4,6 +4,7 @@ use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
+use postrider_actors::internal::EnhancedStatus;
 use postrider_actors::{Reason, ReplyCode};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
