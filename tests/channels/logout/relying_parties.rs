@@ -109,13 +109,14 @@ async fn mod_auth_openidc_refuses_a_repeat_and_the_delivery_says_what_that_means
 #[tokio::test(flavor = "multi_thread")]
 async fn a_400_is_a_plain_refusal_unless_an_earlier_attempt_may_have_arrived() {
     let world = LogoutFixture::new().await;
-    let clients = ["first", "after-503", "after-504", "after-a-crash", "after-a-kill"];
+    let clients = ["first", "after-503", "after-504", "after-520", "after-a-crash", "after-a-kill"];
     let first = world.answering(&["400 No"]).await;
     let after_503 = world.answering(&["503 Later", "400 No"]).await;
     let after_504 = world.answering(&["504 Gateway Timeout", "400 No"]).await;
+    let after_520 = world.answering(&["520 Unknown Error", "400 No"]).await;
     let after_crash = world.answering(&["400 No"]).await;
     let after_kill = world.answering(&["400 No"]).await;
-    for (client, receiver) in clients.iter().zip([&first, &after_503, &after_504, &after_crash, &after_kill]) {
+    for (client, receiver) in clients.iter().zip([&first, &after_503, &after_504, &after_520, &after_crash, &after_kill]) {
         world.register(client, receiver, "/").await;
     }
     world.tell(&clients).await;
@@ -140,7 +141,7 @@ async fn a_400_is_a_plain_refusal_unless_an_earlier_attempt_may_have_arrived() {
         .await;
     let subsystem = world.start().await;
     let repeat = "probably_logged_out";
-    for (client, error) in clients.iter().zip(["400", "400", repeat, repeat, repeat]) {
+    for (client, error) in clients.iter().zip(["400", "400", repeat, repeat, repeat, repeat]) {
         assert_eq!(world.becomes(client, "failed").await.last_error.as_deref(), Some(error), "{client}");
     }
     subsystem.shut_down().await;
