@@ -33,8 +33,8 @@ engine_kinds! {
          your own with --private-network (POSTRIDER_PRIVATE_NETWORKS), and this machine with \
          --allow-network-for-tests-and-demos 127.0.0.0/8";
     SigningKey = "signing_key": Service [],
-        "no signing key has the algorithm that the receiver needs; add one with --signing-key \
-         (POSTRIDER_SIGNING_KEYS)";
+        "no signing key has the algorithm that the receiver needs; add one with --signing-key or \
+         POSTRIDER_SIGNING_KEY";
     LinkKey = "link_key": Service [],
         "no link key of this replica made the link; give all replicas the same link keys";
     InvalidAddress = "invalid_address": Person [HardBounce],
@@ -197,10 +197,10 @@ channel_kinds! {
 
     // Mail that cannot be built.
     MISSING_SEAL_KEY = "missing_seal_key" in [Mail]: Service [Unreadable, AnyMessage],
-        "the replica lacks the key that the mail is sealed with (--seal-key or POSTRIDER_SEAL_KEYS); the log has the \
+        "the replica lacks the key that the mail is sealed with (--seal-key or POSTRIDER_SEAL_KEY); the log has the \
          key's id";
     MISSING_LINK_KEY = "missing_link_key" in [Mail]: Service [AnyMessage],
-        "the mail needs a link, and the replica has no link key (--link-key or POSTRIDER_LINK_KEYS)",
+        "the mail needs a link, and the replica has no link key (--link-key or POSTRIDER_LINK_KEY)",
         advice: "give every replica this setting";
     MISSING_MAIL_DOMAIN = "missing_mail_domain" in [Mail]: Service [],
         "the replica may not send from the sender's domain (--mail-domain or POSTRIDER_MAIL_DOMAINS)",

@@ -86,7 +86,9 @@ mod tests {
             for flag in text.split([' ', '(', ')', ',', ';', '.']).filter_map(|word| word.strip_prefix("--")) {
                 let setting = command.get_arguments().find(|setting| setting.get_long() == Some(flag));
                 let variable = setting.and_then(Arg::get_env).unwrap_or_default();
-                assert!(text.contains(&*variable.to_string_lossy()), "--{flag}: {text}");
+                // The singular takes a key or a path, and the plural takes only paths.
+                let singular = variable.to_string_lossy().replace("_KEYS", "_KEY");
+                assert!(text.contains(&singular) && !text.contains("_KEYS"), "--{flag}: {text}");
             }
         }
     }

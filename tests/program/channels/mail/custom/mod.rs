@@ -179,7 +179,7 @@ async fn a_relay_and_a_sender_are_enough_to_send_any_mail_for_each_tenant() {
     let log = post.serve.terminate().await;
     assert!(
         log.contains("channels: email, announcement\n")
-            && log.contains("has no link key (--link-key or POSTRIDER_LINK_KEYS)"),
+            && log.contains("has no link key (--link-key or POSTRIDER_LINK_KEY)"),
         "{log}"
     );
 }
