@@ -237,8 +237,7 @@ channel_kinds! {
         "probably logged out already, because the client refused a repeat of a token whose first answer was lost";
     // Only stored rows of releases up to 0.9.0 have this.
     WAITING_TO_SIGN = "waiting_to_sign" in [Logout, Ssf]: Service [Routine],
-        "the replica is busy signing other tokens; if this lasts, give it more cores and worker threads, or a \
-         shorter RSA key";
+        "a replica of 0.9.0 or older was too busy to sign the token; no action is needed";
     EARLIER_EVENT = "earlier_event" in [Ssf, Scim]: Peer [Routine],
         "an event that was recorded earlier must reach the receiver first";
     WEBHOOK_KEY_ERROR = "webhook_key" in [Webhook]: Service [],

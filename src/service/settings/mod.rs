@@ -367,9 +367,8 @@ pub struct Settings {
     pub webhook_hold_after: Duration,
 
     /// Concurrency limit: the most attempts for one receiver at a time, over all replicas. Default: --slots-per-sender
-    /// if that is set; otherwise each process gives a receiver 4 at first, up to 64 while it answers well, and its
-    /// part of 384 while its latency stays flat. This limit, --owner-per-second and --hold-after apply to mail only if
-    /// you name its channel, as in email=1.
+    /// if that is set; otherwise the limit adapts to the receiver, up to 384, or 64 for each replica if that is more.
+    /// This limit, --owner-per-second and --hold-after apply to mail only if you name its channel, as in email=1.
     #[arg(long, env = "POSTRIDER_OWNER_IN_FLIGHT", value_name = "[CHANNEL=]N", value_delimiter = ',',
           value_parser = parse_channel_number::<NonZeroU32>)]
     #[arg(help_heading = LIMITS_HEADING)]
@@ -425,8 +424,9 @@ pub struct Settings {
     pub retry_statuses: Vec<u16>,
 
     /// Concurrency: the most attempts that each of a channel's two senders makes at a time. Default: webhook
-    /// 384, backchannel_logout 256, ssf_push 64, scim 32, email 16, announcement 2. email=32 changes that channel
-    /// alone. Only with their defaults, email prepares further mail in a backlog, and announcement borrows connections.
+    /// 384, backchannel_logout 256, ssf_push 64, scim 32, email 16 with pipelining, announcement 2 to 9. email=32
+    /// changes that channel alone. Any number for email turns its pipelining off, and any number for announcement is a
+    /// fixed limit.
     #[arg(long, env = "POSTRIDER_SLOTS_PER_SENDER", value_name = "[CHANNEL=]N", value_delimiter = ',',
           value_parser = parse_channel_number::<NonZeroUsize>)]
     #[arg(help_heading = TIMING_HEADING)]
@@ -442,8 +442,8 @@ pub struct Settings {
     #[arg(help_heading = TIMING_HEADING)]
     pub lease: Duration,
 
-    /// The longest duration of an attempt. From 50s on, raise --lease too: it must exceed this and --recording-margin
-    /// together.
+    /// The longest duration of an attempt, except for mail, whose longer times are in docs/relays.md. From 50s on,
+    /// raise --lease too: it must exceed this and --recording-margin together.
     #[arg(long, env = "POSTRIDER_SEND_TIMEOUT", value_name = "TIME", default_value = "10s", value_parser = duration::parse)]
     #[arg(help_heading = TIMING_HEADING)]
     pub send_timeout: Duration,
@@ -496,7 +496,7 @@ pub struct Settings {
     pub keep_succeeded: Duration,
 
     /// Retention: how long to keep failed deliveries (dead letters) and cancelled ones. A failed one blocks its
-    /// ordering key for that long.
+    /// ordering key for that long, except in SCIM and security events.
     #[arg(long, env = "POSTRIDER_KEEP_FAILED", value_name = "TIME", default_value = "30d", value_parser = duration::parse)]
     #[arg(help_heading = TIMING_HEADING)]
     pub keep_failed: Duration,

@@ -26,7 +26,8 @@ pub(crate) enum KeysCommand {
         /// The file, which must not exist yet.
         file: PathBuf,
     },
-    /// Create a random secret in a new file, for --seal-key, --link-key or --webhook-key. Only you can read the file.
+    /// Create a random secret in a new file, for --seal-key, --link-key, --webhook-key or --ssf-key. Only you can read
+    /// the file.
     GenerateSecret {
         /// The file, which must not exist yet.
         file: PathBuf,

@@ -133,7 +133,7 @@ pub(crate) enum ReceiverCommand<F: ReceiverFlags> {
         /// The receiver's id. For an endpoint, also its customer; for a stream or a destination, also its name.
         id: String,
     },
-    /// Stop sending to a receiver. Deliveries wait until `release` and do not expire meanwhile.
+    /// Stop sending to a receiver. Deliveries wait until `release` and expire only by a max_age of their own.
     Hold(ActionArguments),
     /// Send to a held receiver again, oldest deliveries first.
     Release(ActionArguments),
@@ -167,8 +167,8 @@ pub(crate) struct WaitingArguments {
     /// default.
     #[arg(long)]
     redirect_waiting: bool,
-    /// Leave its pending and failed deliveries at the old URL until you retry them. This is the default, except for a
-    /// webhook endpoint.
+    /// Leave its pending and failed deliveries at the old URL until you retry them or run `make-due`. This is the
+    /// default, except for a webhook endpoint.
     #[arg(long, requires = "url", conflicts_with = "redirect_waiting")]
     keep_waiting: bool,
 }

@@ -129,8 +129,8 @@ pub(crate) enum DeliveriesCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Stop sending to an owner, in a whole channel, or all mail. Deliveries wait until `release` and do not expire
-    /// meanwhile.
+    /// Stop sending to an owner, in a whole channel, or all mail. Deliveries wait until `release` and expire only by a
+    /// max_age of their own.
     Hold {
         #[command(flatten)]
         whose: HoldTargetArguments,
