@@ -98,7 +98,7 @@ impl Provisioner<'_> {
 
         let is_removal = request.purpose == Purpose::Revoke && form.is_by_name();
         // A repair also removes users who may never have been members, and some destinations refuse that. If members
-        // are hidden, a plain 400 to the filter itself looks the same, and the manual says so.
+        // are hidden, a plain 400 to the filter itself looks the same, so the manual asks for a check by hand.
         let may_be_non_member = request.ids.iter().all(|id| !self.links[change.link].known.members().contains(id));
         let was_read = change.tried.copy.as_ref().is_some_and(|copy| copy.resource.is_some() || copy.is_gone);
         Ok(Some(match (response.status(), outcome) {
