@@ -445,7 +445,7 @@ pub async fn manage_endpoint(customer: &Customer, id: EndpointId, new_url: &str)
     change.settings.description = Some("billing".into());
     customer.change(id, change).await?;
 
-    // Send a test message, which passes the hold. This waits for up to 15 s.
+    // Send a test message, which passes the hold, and wait for the answer.
     match customer.test(id).await? {
         Tested::Accepted => println!("It works."),
         Tested::NotAccepted { error, meaning } => println!("It failed: {}", meaning.unwrap_or(error)),
