@@ -455,10 +455,10 @@ pub async fn manage_endpoint(customer: &Customer, id: EndpointId, new_url: &str)
     // Resume it. This also ends an automatic hold, such as that after a 410.
     customer.release(id).await?;
 
-    // Send all its failed messages again, and count them. For a shorter period, set `since` or `until` to a `DateTime<Utc>`.
+    // Send all its failed messages again, and count them.
     customer.replay(id, Period::default()).await?;
 
-    // Rotate its secret. For a day, each message is signed with the old one too.
+    // Rotate its secret.
     Ok(customer.rotate(id).await?.to_text())
 }
 }
