@@ -1,7 +1,7 @@
 # Builds the program from source. docs/platforms.md shows how to deploy it.
 
 # Both images must be of the same Debian release, because the program links its C library.
-ARG RUST_IMAGE=rust:1.95-bookworm
+ARG RUST_IMAGE=rust:1.100-bookworm
 ARG DEBIAN_IMAGE=debian:bookworm-slim
 
 FROM ${RUST_IMAGE} AS build

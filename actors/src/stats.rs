@@ -64,9 +64,8 @@ impl ActorStats {
 
     /// Marks the message as taken from the mailbox, and the actor as busy until the guard drops.
     pub(crate) fn track_message(self: &Arc<Self>) -> BusyGuard {
-        let _ = self
-            .mailbox_depth
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |depth| Some(depth.saturating_sub(1)));
+        let _ =
+            self.mailbox_depth.try_update(Ordering::Relaxed, Ordering::Relaxed, |depth| Some(depth.saturating_sub(1)));
         self.busy_since.store(self.uptime_millis() + 1, Ordering::Relaxed);
         BusyGuard(Arc::clone(self))
     }
@@ -165,7 +164,7 @@ impl<M: Message> ActorHandle<M> {
             let _ = self
                 .stats
                 .mailbox_depth
-                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |n| Some(n.saturating_sub(1)));
+                .try_update(Ordering::Relaxed, Ordering::Relaxed, |n| Some(n.saturating_sub(1)));
         }
         sent
     }

@@ -37,7 +37,7 @@ use axum::http::header::{
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use mail_parser::{MessageParser, MessagePart, MimeHeaders};
+use mail_parser::{MessageParser, MessagePart};
 use sqlx::{PgConnection, PgPool};
 
 use super::Announcement;
@@ -177,12 +177,11 @@ async fn has_one_click_field(request: Request) -> bool {
         "multipart/form-data" => {
             // Such a form is the body of a MIME message (RFC 7578).
             let form = [format!("Content-Type: {content_type}\r\n\r\n").as_bytes(), &body].concat();
-            let parser = MessageParser::new().with_mime_headers().default_header_ignore();
-            let parts = parser.parse(&form).map(|form| form.parts).unwrap_or_default();
-            let is_field = |part: &&MessagePart<'_>| {
+            let Some(form) = MessageParser::new().parse(&form) else { return false };
+            let is_field = |part: &MessagePart<'_>| {
                 part.content_disposition().and_then(|field| field.attribute("name")) == Some(ONE_CLICK_FIELD)
             };
-            parts.iter().filter(is_field).map(MessagePart::contents).eq([ONE_CLICK_VALUE.as_bytes()])
+            form.parts().filter(is_field).map(|part| part.decoded()).eq([ONE_CLICK_VALUE.as_bytes()])
         }
         _ => false,
     }

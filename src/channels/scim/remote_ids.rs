@@ -121,7 +121,9 @@ fn runs<'a>(mut first: &'a str, mut second: &'a str) -> impl Iterator<Item = (Si
 
 fn length_of_common_lines(first: &[u8], second: &[u8]) -> usize {
     const BLOCK_BYTES: usize = 512;
-    let blocks = first.chunks_exact(BLOCK_BYTES).zip(second.chunks_exact(BLOCK_BYTES));
+    let (first_blocks, _) = first.as_chunks::<BLOCK_BYTES>();
+    let (second_blocks, _) = second.as_chunks::<BLOCK_BYTES>();
+    let blocks = first_blocks.iter().zip(second_blocks);
     let mut length = blocks.take_while(|(ours, theirs)| ours == theirs).count() * BLOCK_BYTES;
     length += first[length..].iter().zip(&second[length..]).take_while(|(ours, theirs)| ours == theirs).count();
     first[..length].iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1)

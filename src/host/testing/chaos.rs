@@ -131,7 +131,11 @@ impl Chaos {
 
     /// Some tasks run only while they have work, so this waits for a run.
     async fn kill_task(&self, name: &str, task: &SupervisedTask) -> Result<(), ChaosError> {
-        let before = self.poll_until(name, || Some(task.health().restarts).filter(|_| task.crash())).await?;
+        let crash = || {
+            let restarts = task.health().restarts;
+            task.crash().then_some(restarts)
+        };
+        let before = self.poll_until(name, crash).await?;
         let is_back = |now: TaskHealth| now.restarts > before && now.state != ActorState::Restarting;
         self.poll_until(name, || is_back(task.health()).then_some(())).await
     }

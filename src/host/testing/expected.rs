@@ -61,6 +61,7 @@ impl Expected {
     /// # Errors
     /// There is none. The message shows what is expected and the latest deliveries that there are. Or the database
     /// failed.
+    #[expect(clippy::result_large_err, reason = "hosts match the error's fields, and only their tests call this")]
     pub async fn recorded(&self, connection: &mut PgConnection) -> Result<Vec<DeliveryId>, NotRecorded> {
         let found = self.matching_ids(connection).await?;
         if !found.is_empty() {

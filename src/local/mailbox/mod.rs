@@ -51,7 +51,7 @@ struct RecipientRefusal {
 impl MailboxState {
     fn should_drop_reply(&self) -> bool {
         let one_less = |left: usize| left.checked_sub(1);
-        self.replies_to_drop.fetch_update(Ordering::SeqCst, Ordering::SeqCst, one_less).is_ok()
+        self.replies_to_drop.try_update(Ordering::SeqCst, Ordering::SeqCst, one_less).is_ok()
     }
 
     fn store(&self, received: Received) {

@@ -1,8 +1,7 @@
 //! A message that the mailbox accepted, with access to its header fields, text, HTML and links.
 
 use linkify::{LinkFinder, LinkKind};
-use mail_parser::decoders::html::html_to_text;
-use mail_parser::{Message, MessageParser, PartType};
+use mail_parser::{Message, MessageParser, PartKind, html_to_text};
 
 /// A message that the mailbox accepted.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,18 +46,16 @@ impl Received {
 
     /// The decoded plain text, with `\n` as line break. `None` if the mail has only HTML.
     pub fn plain_text(&self) -> Option<String> {
-        self.parse()?.text_bodies().find_map(|part| match &part.body {
-            PartType::Text(text) => Some(text.replace("\r\n", "\n")),
-            _ => None,
-        })
+        let message = self.parse()?;
+        let part = message.text_body().find(|part| matches!(part.kind(), PartKind::Text))?;
+        Some(part.text()?.replace("\r\n", "\n"))
     }
 
     /// The decoded HTML, with `\n` as line break. `None` if the mail has only plain text.
     pub fn html(&self) -> Option<String> {
-        self.parse()?.html_bodies().find_map(|part| match &part.body {
-            PartType::Html(html) => Some(html.replace("\r\n", "\n")),
-            _ => None,
-        })
+        let message = self.parse()?;
+        let part = message.html_body().find(|part| matches!(part.kind(), PartKind::Html))?;
+        Some(part.text()?.replace("\r\n", "\n"))
     }
 
     /// The URLs in the plain text, and then those that the HTML links to. Each is listed once, as a browser would

@@ -2,8 +2,7 @@
 
 use std::path::Path;
 
-use argon2::Argon2;
-use argon2::password_hash::{PasswordHash, PasswordHasher, PasswordVerifier, SaltString};
+use argon2::{Argon2, PasswordHash, PasswordHasher, PasswordVerifier};
 use clap::ValueEnum;
 use icu_normalizer::ComposingNormalizerBorrowed;
 use uuid::Uuid;
@@ -189,8 +188,9 @@ fn normalize_password(password: &str) -> String {
 pub fn hash_password(name: &str, role: CredentialRole, password: &str) -> Result<String, Failure> {
     let failed =
         |error: argon2::password_hash::Error| Failure::new(Exit::Failed, format!("cannot hash the password: {error}"));
-    let salt = SaltString::encode_b64(Uuid::new_v4().as_bytes()).map_err(failed)?;
-    let hash = Argon2::default().hash_password(normalize_password(password).as_bytes(), &salt).map_err(failed)?;
+    let salt = Uuid::new_v4().into_bytes();
+    let hash =
+        Argon2::default().hash_password_with_salt(normalize_password(password).as_bytes(), &salt).map_err(failed)?;
     Ok(format!("{name}:{}:{hash}\n", role.as_str()))
 }
 
@@ -215,8 +215,7 @@ mod tests {
 
     #[test]
     fn the_hash_of_a_password_that_was_not_normalized_still_fits() {
-        let salt = SaltString::encode_b64(&[7; 16]).unwrap();
-        let hash = Argon2::default().hash_password(PASTED.as_bytes(), &salt).unwrap();
+        let hash = Argon2::default().hash_password_with_salt(PASTED.as_bytes(), &[7; 16]).unwrap();
         assert!(admits(&format!("ada:viewer:{hash}"), PASTED));
     }
 }

@@ -49,7 +49,7 @@ pub(super) async fn has_matches(
 #[cfg(feature = "http")]
 pub(crate) async fn is_stored_value(connection: &mut PgConnection, text: &str) -> Result<bool, sqlx::Error> {
     // `To` would ignore the words before an address in brackets.
-    let to = Some(Criterion::To).filter(|_| !text.contains('<'));
+    let to = (!text.contains('<')).then_some(Criterion::To);
     for criterion in [Criterion::Reference, Criterion::Customer, Criterion::Text].into_iter().chain(to) {
         if has_matches(connection, &[(criterion, text.to_owned())]).await? {
             return Ok(true);

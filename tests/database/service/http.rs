@@ -1,6 +1,6 @@
 //! The routes that a host mounts: closed by default, and current after a reload.
 
-use argon2::password_hash::{PasswordHasher, SaltString};
+use argon2::PasswordHasher;
 use axum::Router;
 use postrider::{Key, Postrider};
 use postrider_actors::laws::wishes;
@@ -61,8 +61,7 @@ async fn the_admin_page_and_the_api_are_closed_until_they_have_logins() {
     }
     assert_eq!(get(&host, "/elsewhere").await.2, "the host's page");
 
-    let salt = SaltString::encode_b64(&[7; 16]).unwrap();
-    let hash = argon2::Argon2::default().hash_password(b"a long password", &salt).unwrap();
+    let hash = argon2::Argon2::default().hash_password_with_salt(b"a long password", &[7; 16]).unwrap();
     std::fs::write(scratch.join("logins"), format!("ada:operator:{hash}\n")).unwrap();
     settings.admin_credentials = Some(scratch.join("logins"));
     run(&["tokens", "add", "portal", "--database-url", &database.url()]).await.ok();

@@ -62,7 +62,7 @@ async fn the_large_and_bulk_mail_of_an_earlier_release_arrives_whole_and_a_repla
         };
         let with_file = only("invoice").bytes;
         let parsed = mail_parser::MessageParser::default().parse(&with_file).unwrap();
-        assert!(parsed.attachment(0).unwrap().contents() == invoice().as_bytes(), "{release}: the invoice");
+        assert!(parsed.attachments().next().unwrap().decoded() == invoice().as_bytes(), "{release}: the invoice");
         for name in ["clear", "sealed", "copy"] {
             assert!(
                 only(name).text().lines().filter(|line| line.starts_with("One")).eq(report().lines()),

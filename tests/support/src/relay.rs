@@ -42,7 +42,7 @@ struct Counts {
 impl Counts {
     fn loses(&self, sent: &[u8]) -> bool {
         sent.ends_with(b"COMMIT\0")
-            && self.commits_to_lose.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)).is_ok()
+            && self.commits_to_lose.try_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)).is_ok()
     }
 }
 

@@ -1,7 +1,6 @@
 //! Splits a message, or a part of one, into its header fields and its body. Nothing is copied.
 
-use mail_parser::ContentType;
-use mail_parser::parsers::MessageStream;
+use mail_parser::{HeaderForm, ParsedValue};
 
 use super::Mailbox;
 use crate::identity::email_address::EmailAddress;
@@ -25,8 +24,8 @@ impl<'a> HeaderField<'a> {
     }
 
     /// The type, or the disposition, with its parameters.
-    pub(super) fn content_type(&self) -> Option<ContentType<'a>> {
-        MessageStream::new(self.value).parse_content_type().into_content_type()
+    pub(super) fn content_type(&self) -> ParsedValue<'a> {
+        HeaderForm::ContentType.parse(self.value)
     }
 
     /// The first word of the value.

@@ -1,7 +1,7 @@
 //! Python's `email` writes a link or a message id as encoded words if it does not fit in a line of 78 characters. RFC
 //! 2047 5 forbids that, and mail clients then find no unsubscribe link or thread. So such a header is decoded again.
 
-use mail_parser::parsers::MessageStream;
+use mail_parser::HeaderForm;
 
 use super::MAX_LINE_BYTES;
 
@@ -24,10 +24,9 @@ pub(super) fn decode_field(name: &[u8], lines: &[&[u8]]) -> Option<String> {
     if encoded_words.peek().is_none() || !encoded_words.all(|word| word.starts_with("=?")) {
         return None;
     }
-    let line = format!("{value}\r\n");
-    let decoded = MessageStream::new(line.as_bytes()).parse_unstructured();
+    let decoded = HeaderForm::Text.parse(value.as_bytes());
     // A decoded line break would start another header.
-    let text = decoded.as_text().filter(|text| text.bytes().all(|byte| matches!(byte, b' '..=b'~')))?;
+    let text = decoded.value().as_text().filter(|text| text.bytes().all(|byte| matches!(byte, b' '..=b'~')))?;
     let field = format!("{name}: {}", text.split_ascii_whitespace().collect::<Vec<_>>().join("\r\n "));
     field.lines().all(|line| line.len() <= MAX_LINE_BYTES).then_some(field)
 }

@@ -10,7 +10,7 @@ use std::fs;
 use axum::http::StatusCode;
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use mail_parser::{MessageParser, MimeHeaders};
+use mail_parser::MessageParser;
 use postrider::channels::{Announcement, Email, owners_meant, webhook};
 use postrider::host::testing::{Expected, all_mail_sent};
 use postrider::keys::signing::{SigningAlgorithm, SigningKey};
@@ -191,9 +191,9 @@ async fn an_attachment_arrives_and_a_recipients_name_does_not() -> Done {
     let mail = host.mail_to(ADA).await;
     assert_eq!(mail.field("To").unwrap(), "<ada@rcpt.example>");
     let parsed = MessageParser::default().parse(&mail.bytes).unwrap();
-    let file = parsed.attachment(0).unwrap();
+    let file = parsed.attachments().next().unwrap();
     assert_eq!(file.attachment_name(), Some("invoice-7.pdf"));
-    assert_eq!(file.contents(), b"%PDF\0\xff");
+    assert_eq!(&*file.decoded(), b"%PDF\0\xff");
     Ok(())
 }
 

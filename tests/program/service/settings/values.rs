@@ -7,8 +7,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Stdio;
 
-use argon2::Argon2;
-use argon2::password_hash::{PasswordHash, PasswordVerifier};
+use argon2::{Argon2, PasswordHash, PasswordVerifier};
 use postrider::keys::link_key::LinkKey;
 use postrider::keys::secrets::{LocalSecrets, Secrets};
 use postrider::local::ca::Ca;

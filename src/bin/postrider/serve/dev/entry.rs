@@ -6,7 +6,7 @@ use axum::http::request::Parts;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use chrono::{DateTime, Utc};
-use mail_parser::{Message, MessageParser, MessagePart, MimeHeaders};
+use mail_parser::{Header, Message, MessageParser, MessagePart, PartKind};
 use postrider::local::mailbox::Received;
 use postrider_actors::Reason;
 use serde::Serialize;
@@ -76,18 +76,16 @@ impl DevInboxEntry {
     }
 
     pub(super) fn from_mail(received: Received) -> Self {
-        let mut entry = Self::new(EntryKind::Mail, received.to, String::new());
+        let mut entry = Self::new(EntryKind::Mail, received.to.clone(), String::new());
         if let Some(message) = MessageParser::default().parse(&received.bytes) {
-            let unfolded = |value: &str| value.split_whitespace().collect::<Vec<_>>().join(" ");
-            let contents = |part: &MessagePart<'_>| part.text_contents().map(|text| text.replace("\r\n", "\n"));
-            let name = |part: &MessagePart<'_>| part.attachment_name().unwrap_or("attachment").to_owned();
+            let name = |part: MessagePart<'_>| part.attachment_name().unwrap_or("attachment").to_owned();
             entry.summary.subject = message.subject().unwrap_or_default().to_owned();
             entry.from = format_sender(&message);
-            entry.headers = message.headers_raw().map(|(name, value)| (name.to_owned(), unfolded(value))).collect();
-            entry.text = message.text_part(0).filter(|part| !part.is_text_html()).and_then(contents);
-            entry.html = message.html_part(0).filter(|part| part.is_text_html()).and_then(contents);
-            entry.attachments = message.attachments().map(name).collect();
-            entry.attachment_sizes = message.attachments().map(|part| part.contents().len()).collect();
+            entry.headers = message.headers().iter().map(unfold_header).collect();
+            entry.text = received.plain_text();
+            entry.html = received.html();
+            entry.attachments = list_files(&message).map(name).collect();
+            entry.attachment_sizes = list_files(&message).map(|part| part.decoded_len()).collect();
             entry.delivery = message.message_id().and_then(|id| id.split('@').next()?.parse().ok());
         }
         Self { raw: received.bytes, ..entry }
@@ -156,12 +154,12 @@ impl DevInboxEntry {
     pub(super) fn html_for_iframe(&self) -> Option<String> {
         let mut html = without_link_elements(self.html.as_deref()?);
         let message = MessageParser::default().parse(&self.raw)?;
-        let mut images: Vec<_> = message.attachments().filter_map(|part| Some((part.content_id()?, part))).collect();
+        let mut images: Vec<_> = list_files(&message).filter_map(|part| Some((part.content_id()?, part))).collect();
         // One id may be the start of another.
         images.sort_by_key(|(id, _)| std::cmp::Reverse(id.len()));
         for (id, part) in images {
             let subtype = part.content_type().and_then(|kind| kind.subtype()).unwrap_or("png");
-            let data = format!("data:image/{subtype};base64,{}", BASE64_STANDARD.encode(part.contents()));
+            let data = format!("data:image/{subtype};base64,{}", BASE64_STANDARD.encode(part.decoded()));
             html = html.replace(&format!("cid:{id}"), &data);
         }
         // Anything before the doctype would change the layout.
@@ -173,8 +171,21 @@ impl DevInboxEntry {
 
     pub(super) fn attachment(&self, index: u32) -> Option<Vec<u8>> {
         let message = MessageParser::default().parse(&self.raw).filter(|_| self.summary.kind == EntryKind::Mail)?;
-        message.attachment(index).map(|part| part.contents().to_vec())
+        list_files(&message).nth(index as usize).map(|part| part.decoded().into_owned())
     }
+}
+
+/// The attachments, and the images that a reader shows between the texts.
+fn list_files<'m>(message: &'m Message<'_>) -> impl Iterator<Item = MessagePart<'m>> {
+    let is_file = |part: &MessagePart<'_>| {
+        part.is_attachment() || matches!(part.kind(), PartKind::Binary | PartKind::InlineBinary)
+    };
+    message.root().parts().filter(is_file)
+}
+
+fn unfold_header(header: Header<'_>) -> (String, String) {
+    let value = String::from_utf8_lossy(header.raw_value());
+    (header.raw_name().to_owned(), value.split_whitespace().collect::<Vec<_>>().join(" "))
 }
 
 fn format_sender(message: &Message<'_>) -> Option<String> {

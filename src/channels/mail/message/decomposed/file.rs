@@ -92,7 +92,7 @@ impl<'a> AttachedFile<'a> {
     pub(crate) fn content_type_fitting_name(&self) -> Option<String> {
         let Some(extension) = extension_of(&self.name_with_extension()).map(str::to_ascii_lowercase) else {
             // No extension can contradict the type, and nothing else says what the file is.
-            return Some(self.content_type.clone()).filter(|_| self.media_type != "application/octet-stream");
+            return (self.media_type != "application/octet-stream").then(|| self.content_type.clone());
         };
         let (type_of_name, _) = EXTENSIONS.iter().find(|(_, extensions)| extensions.contains(&extension.as_str()))?;
         // Python labels every attached string text/plain. The character set holds for the right label too.
@@ -110,13 +110,13 @@ fn extension_of(name: &str) -> Option<&str> {
 
 fn format_content_type(part: &ParsedPart<'_>) -> Result<String, UnsupportedError> {
     let mut content_type = part.media_type.clone();
-    let parameters = part.content_type.as_ref().and_then(|given| given.attributes()).unwrap_or_default();
-    for parameter in parameters.iter().filter(|parameter| parameter.name != "name") {
-        let value = require_single_line(&parameter.value)?;
+    let parameters = part.content_type().into_iter().flat_map(|given| given.attributes());
+    for (name, value) in parameters.filter(|(name, _)| *name != "name") {
+        let value = require_single_line(value)?;
         if value.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
-            content_type.push_str(&format!("; {}={value}", parameter.name));
+            content_type.push_str(&format!("; {name}={value}"));
         } else {
-            content_type.push_str(&format!("; {}=\"{}\"", parameter.name, escape_quoted(value)));
+            content_type.push_str(&format!("; {name}=\"{}\"", escape_quoted(value)));
         }
     }
     Ok(content_type)

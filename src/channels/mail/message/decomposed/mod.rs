@@ -27,7 +27,7 @@ mod part;
 mod tests;
 mod text;
 
-use mail_parser::parsers::MessageStream;
+use mail_parser::HeaderForm;
 
 use self::content::ExtractedContent;
 pub(crate) use self::file::AttachedFile;
@@ -102,9 +102,9 @@ impl<'a> DecomposedMessage<'a> {
 
 fn parse_mailboxes(field: &HeaderField<'_>) -> Result<Vec<String>, UnsupportedError> {
     check_charsets(&header_value(field)?)?;
-    let parsed = MessageStream::new(field.value).parse_address();
+    let parsed = HeaderForm::Addresses.parse(field.value);
     let mut mailboxes = Vec::new();
-    for entry in parsed.as_address().into_iter().flat_map(|list| list.iter()) {
+    for entry in parsed.value().as_address().into_iter().flat_map(|list| list.mailboxes()) {
         let address = EmailAddress::parse(entry.address().unwrap_or_default());
         let address = address.map_err(|_| UnsupportedError("a Reply-To that is no list of addresses"))?;
         mailboxes.push(format_mailbox(entry.name().unwrap_or_default(), &address)?);

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use encodify::base64::MIME;
 use encodify::qp;
-use mail_parser::ContentType;
+use mail_parser::{ContentType, ParsedValue};
 
 use super::text::{check_charsets, decode_text, header_value};
 use super::{UnsupportedError, flowed};
@@ -17,8 +17,8 @@ pub(super) struct ParsedPart<'a> {
     body: &'a [u8],
     /// Type and subtype in lower case, without parameters.
     pub(super) media_type: String,
-    pub(super) content_type: Option<ContentType<'a>>,
-    disposition: Option<ContentType<'a>>,
+    content_type: Option<ParsedValue<'a>>,
+    disposition: Option<ParsedValue<'a>>,
 }
 
 impl<'a> ParsedPart<'a> {
@@ -30,14 +30,16 @@ impl<'a> ParsedPart<'a> {
         if !header.iter().all(is_header) {
             return Err(MALFORMED_PART_ERROR);
         }
-        let with_parameters = |name: &str| -> Result<Option<ContentType<'a>>, UnsupportedError> {
+        let with_parameters = |name: &str| -> Result<Option<ParsedValue<'a>>, UnsupportedError> {
             let Some(field) = header.iter().find(|field| field.has_name(name)) else { return Ok(None) };
             check_charsets(&header_value(field)?)?;
-            field.content_type().map(Some).ok_or(MALFORMED_PART_ERROR)
+            let parsed = field.content_type();
+            parsed.value().as_content_type().ok_or(MALFORMED_PART_ERROR)?;
+            Ok(Some(parsed))
         };
         let content_type = with_parameters("Content-Type")?;
         let disposition = with_parameters("Content-Disposition")?;
-        let media_type = match &content_type {
+        let media_type = match content_type.as_ref().and_then(|parsed| parsed.value().as_content_type()) {
             Some(given) => {
                 format!("{}/{}", given.ctype(), given.subtype().ok_or(MALFORMED_PART_ERROR)?).to_ascii_lowercase()
             }
@@ -75,16 +77,24 @@ impl<'a> ParsedPart<'a> {
         self.header.iter().find(|field| field.has_name(name))
     }
 
+    pub(super) fn content_type(&self) -> Option<ContentType<'_>> {
+        self.content_type.as_ref()?.value().as_content_type()
+    }
+
+    fn disposition(&self) -> Option<ContentType<'_>> {
+        self.disposition.as_ref()?.value().as_content_type()
+    }
+
     fn content_type_parameter(&self, name: &str) -> Option<&str> {
-        self.content_type.as_ref()?.attribute(name)
+        self.content_type()?.attribute(name)
     }
 
     pub(super) fn is_attachment(&self) -> bool {
-        self.disposition.as_ref().is_some_and(ContentType::is_attachment)
+        self.disposition().is_some_and(|disposition| disposition.is_attachment())
     }
 
     pub(super) fn filename(&self) -> Option<&str> {
-        let in_disposition = self.disposition.as_ref().and_then(|disposition| disposition.attribute("filename"));
+        let in_disposition = self.disposition().and_then(|disposition| disposition.attribute("filename"));
         in_disposition.or_else(|| self.content_type_parameter("name"))
     }
 

@@ -1,7 +1,6 @@
 //! Converts headers and texts to UTF-8, or refuses them.
 
-use mail_parser::decoders::charsets::map::charset_decoder;
-use mail_parser::parsers::MessageStream;
+use mail_parser::{Charset, HeaderForm};
 
 use super::UnsupportedError;
 use crate::channels::mail::message::fields::HeaderField;
@@ -16,9 +15,8 @@ pub(super) fn header_value(field: &HeaderField<'_>) -> Result<String, Unsupporte
 /// Decodes the encoded words of a header (RFC 2047).
 pub(super) fn decode_words(value: &str) -> Result<String, UnsupportedError> {
     check_charsets(value)?;
-    let line = format!("{value}\r\n");
-    let parsed = MessageStream::new(line.as_bytes()).parse_unstructured();
-    require_single_line(parsed.as_text().unwrap_or_default()).map(str::to_owned)
+    let parsed = HeaderForm::Text.parse(value.as_bytes());
+    require_single_line(parsed.value().as_text().unwrap_or_default()).map(str::to_owned)
 }
 
 /// mail-parser would read an encoded word in an unknown character set as UTF-8.
@@ -42,7 +40,7 @@ pub(super) fn decode_text(bytes: &[u8], charset: &str) -> Result<String, Unsuppo
         return String::from_utf8(bytes.to_vec()).map_err(|_| UnsupportedError("a text that is not valid UTF-8"));
     }
     // A decoder replaces the bytes that it cannot read. For a few sets, such as ISO-2022-KR, those are all.
-    let text = charset_decoder(charset.as_bytes()).map(|decode| decode(bytes));
+    let text = Charset::from_label(charset.as_bytes()).map(|known| known.decode(bytes).into_owned());
     // In a single-byte set, such a byte costs only its own character, which is no reason to lose the mail.
     let is_single_byte =
         ["iso-8859-", "windows-125", "cp125", "koi8-", "latin"].iter().any(|start| charset.starts_with(start));

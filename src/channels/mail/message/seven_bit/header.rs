@@ -1,7 +1,6 @@
 //! Encodes a header field that has UTF-8: text and names by RFC 2047, parameters such as a file name by RFC 2231.
 
-use mail_parser::parsers::MessageStream;
-use mail_parser::{Address, ContentType, HeaderValue};
+use mail_parser::{ContentType, HeaderForm};
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 
 use crate::channels::mail::message::fields::HeaderField;
@@ -38,8 +37,8 @@ fn encode_field(field: &HeaderField<'_>) -> Option<String> {
     let value = match lower.as_str() {
         known if UNSTRUCTURED_HEADERS.contains(&known) || known.starts_with("x-") => {
             // This decodes the words that are encoded already.
-            let text = MessageStream::new(format!("{line}\r\n").as_bytes()).parse_unstructured().into_owned();
-            header_text::encode_unstructured(text.as_text()?, name).ok()?
+            let text = HeaderForm::Text.parse(line.as_bytes());
+            header_text::encode_unstructured(text.value().as_text()?, name).ok()?
         }
         known if SENDER_HEADERS.contains(&known) => {
             // Another parser might find another address.
@@ -47,7 +46,9 @@ fn encode_field(field: &HeaderField<'_>) -> Option<String> {
             encode_mailbox(display_name.as_deref(), &address, name)?
         }
         known if ADDRESS_LIST_HEADERS.contains(&known) => encode_address_list(field, name)?,
-        known if HEADERS_WITH_PARAMETERS.contains(&known) => encode_with_parameters(&field.content_type()?),
+        known if HEADERS_WITH_PARAMETERS.contains(&known) => {
+            encode_with_parameters(field.content_type().value().as_content_type()?)
+        }
         _ => return None,
     };
     value.is_ascii().then(|| format!("{name}: {value}\r\n"))
@@ -58,18 +59,16 @@ fn encode_mailbox(display_name: Option<&str>, address: &EmailAddress, name: &str
 }
 
 fn encode_address_list(field: &HeaderField<'_>, name: &str) -> Option<String> {
-    let HeaderValue::Address(Address::List(list)) = MessageStream::new(field.value).parse_address() else {
-        return None;
-    };
-    let all = list.iter().map(|entry| encode_mailbox(entry.name(), &EmailAddress::parse(entry.address()?).ok()?, name));
+    let parsed = HeaderForm::Addresses.parse(field.value);
+    let list = parsed.value().as_address().filter(|list| !list.has_groups())?;
+    let all =
+        list.mailboxes().map(|entry| encode_mailbox(entry.name(), &EmailAddress::parse(entry.address()?).ok()?, name));
     Some(all.collect::<Option<Vec<_>>>()?.join(",\r\n "))
 }
 
-fn encode_with_parameters(given: &ContentType<'_>) -> String {
+fn encode_with_parameters(given: ContentType<'_>) -> String {
     let mut value = given.subtype().map_or_else(|| given.ctype().to_owned(), |sub| format!("{}/{sub}", given.ctype()));
-    for parameter in given.attributes().unwrap_or_default() {
-        let name = &parameter.name;
-        let text = &parameter.value;
+    for (name, text) in given.attributes() {
         if text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
             value += &format!(";\r\n {name}=\"{}\"", header_text::escape_quoted(text));
             continue;

@@ -1,7 +1,7 @@
 //! Encodes a finished message in short lines of 7 bits (RFC 6152 3, RFC 6376 5.3). A reader sees the same content.
 //!
 //! Only the parts that need it change. Content that is signed or malformed stays as it is, so the result may still have
-//! 8 bits. The crate mail-parser would decode and copy every body, so it is given only the headers.
+//! 8 bits. The crate mail-parser repairs a malformed structure, so it is given only the headers.
 
 mod header;
 #[cfg(test)]
@@ -65,12 +65,13 @@ fn write_entity(entity: &[u8], context: &EntityContext, output: &mut Vec<u8>) {
     }
 
     let find_field = |name: &str| fields.iter().find(|field| field.has_name(name));
-    let content_type = find_field("Content-Type").and_then(HeaderField::content_type);
+    let parsed_type = find_field("Content-Type").map(HeaderField::content_type);
+    let content_type = parsed_type.as_ref().and_then(|parsed| parsed.value().as_content_type());
     let old_encoding = find_field(TRANSFER_ENCODING_HEADER).map(|field| field.first_token().to_ascii_lowercase());
 
     // Write the body first and insert the header before it, because the header names the body's new encoding.
     let start = output.len();
-    let new_encoding = write_body(body, content_type.as_ref(), old_encoding.as_deref(), context, output);
+    let new_encoding = write_body(body, content_type, old_encoding.as_deref(), context, output);
     if new_encoding.is_none() {
         output.extend_from_slice(body);
     }
@@ -98,7 +99,7 @@ fn write_entity(entity: &[u8], context: &EntityContext, output: &mut Vec<u8>) {
 /// Writes a body and returns its new encoding. Writes nothing if the body has to stay as it is.
 fn write_body(
     body: &[u8],
-    content_type: Option<&ContentType<'_>>,
+    content_type: Option<ContentType<'_>>,
     encoding: Option<&str>,
     context: &EntityContext,
     output: &mut Vec<u8>,

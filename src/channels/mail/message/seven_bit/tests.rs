@@ -1,6 +1,6 @@
 #![allow(clippy::unwrap_used)]
 
-use mail_parser::{MessageParser, MimeHeaders};
+use mail_parser::MessageParser;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -20,11 +20,8 @@ fn encode(text: &str) -> String {
 
 /// The content of each part, also in enclosed messages.
 fn part_contents(message: &mail_parser::Message<'_>) -> Vec<Vec<u8>> {
-    let of_part = |part: &mail_parser::MessagePart<'_>| match part.message() {
-        Some(enclosed) => part_contents(enclosed),
-        None => vec![part.contents().to_vec()],
-    };
-    message.parts.iter().flat_map(of_part).collect()
+    let leaves = message.parts().filter(|part| !part.is_multipart() && !part.is_message());
+    leaves.map(|part| part.decoded().into_owned()).collect()
 }
 
 #[test]

@@ -100,7 +100,7 @@ impl SmtpConnection {
         let is_pipelined = self.extensions.has_capability(EXT_PIPELINING);
         let group: String = commands.iter().map(|(_, line)| *line).collect();
         // If the group has travelled behind the previous message, only its replies are left to read.
-        let unsent_group = Some(group.as_str()).filter(|_| state != TransactionState::EnvelopeSent);
+        let unsent_group = (state != TransactionState::EnvelopeSent).then_some(group.as_str());
 
         for (index, (verb, line)) in commands.iter().enumerate() {
             let unsent = if is_pipelined { unsent_group.filter(|_| index == 0) } else { Some(*line) };

@@ -80,9 +80,10 @@ async fn a_folder_adds_mails_and_languages_and_a_bad_one_keeps_the_old_templates
 /// The blocks of code in a page of the manual, each with the line that introduces it.
 fn blocks(page: &str) -> Vec<(&str, &str)> {
     let pieces: Vec<&str> = page.split("```").collect();
-    pieces
-        .chunks_exact(2)
-        .map(|pair| (pair[0].trim_end().lines().last().unwrap(), pair[1].split_once('\n').unwrap().1))
+    let (pairs, _) = pieces.as_chunks();
+    pairs
+        .iter()
+        .map(|[text, code]| (text.trim_end().lines().last().unwrap(), code.split_once('\n').unwrap().1))
         .collect()
 }
 

@@ -1,6 +1,6 @@
 //! Attachments, and content that is too large for a payload.
 
-use mail_parser::{MessageParser, MimeHeaders};
+use mail_parser::MessageParser;
 use postrider::channels::mail::{Attachment, Mail};
 use postrider::internal::{Withheld, about};
 use postrider::queue::{self, Operator, PgQueue};
@@ -33,10 +33,10 @@ async fn files_arrive_whole_with_their_names_and_types() {
     let [logo, invoice, empty] = &message.attachments().collect::<Vec<_>>()[..] else {
         panic!("{}", received.header())
     };
-    assert_eq!((logo.content_id(), logo.contents()), (Some("logo"), &file(57)[..]));
+    assert_eq!((logo.content_id(), &*logo.decoded()), (Some("logo"), &file(57)[..]));
     assert_eq!(invoice.attachment_name(), Some("Rechnung für \"Mai\".pdf"));
-    assert!(invoice.is_content_type("application", "pdf") && invoice.contents() == file(140_000));
-    assert_eq!((empty.content_type().unwrap().attribute("method"), empty.contents()), (Some("REQUEST"), &[][..]));
+    assert!(invoice.is_content_type("application", "pdf") && invoice.decoded() == file(140_000));
+    assert_eq!((empty.content_type().unwrap().attribute("method"), &*empty.decoded()), (Some("REQUEST"), &[][..]));
     assert!(received.text().lines().all(|line| line.len() <= 78 && line.is_ascii()));
     let stored =
         "select concat(channel, ' ', metadata, ' ', octet_length(payload::text) < 300) from postrider.deliveries";
@@ -48,7 +48,7 @@ async fn files_arrive_whole_with_their_names_and_types() {
     post.database.scalar::<String>(from_sql).await;
     let received = post.arrived("bob@rcpt.example").await;
     let message = MessageParser::default().parse(&received.bytes).unwrap();
-    assert_eq!(message.attachment(0).unwrap().contents(), "ab".repeat(500).as_bytes());
+    assert_eq!(message.attachments().next().unwrap().decoded(), "ab".repeat(500).as_bytes());
 }
 
 #[tokio::test]
@@ -62,7 +62,9 @@ async fn a_large_sealed_file_is_stored_once_and_erased_after_its_last_recipient(
     let mail = mail.with_attachment(Attachment::new("data.zip", "application/zip", &content)).sealed(&key);
     let ids = Outbox::new().send(&mut post.database.connect().await, mail).await.unwrap();
     let received = post.arrived("ada@rcpt.example").await;
-    assert!(MessageParser::default().parse(&received.bytes).unwrap().attachment(0).unwrap().contents() == content);
+    assert!(
+        MessageParser::default().parse(&received.bytes).unwrap().attachments().next().unwrap().decoded() == content
+    );
     post.becomes(ids[0], "succeeded").await;
     post.becomes(ids[1], "failed 550").await;
     assert_eq!(

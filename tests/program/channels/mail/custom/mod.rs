@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use mail_parser::MessageParser;
 use postrider::channels::mail::{Mail, SealKey};
 use postrider::keys::link_key::LinkKey;
 use postrider::local::mailbox::{Mailbox, Received};
@@ -83,10 +82,8 @@ pub async fn refusal(database: &TestDatabase, arguments: &str) -> String {
 
 /// Subject, text and HTML, as an independent parser reads them.
 pub fn read(received: &Received) -> [String; 3] {
-    let message = MessageParser::default().parse(&received.bytes).unwrap();
-    let html = message.html_bodies().find(|part| part.is_text_html()).and_then(|part| part.text_contents());
-    let text = message.text_bodies().find(|part| !part.is_text_html()).and_then(|part| part.text_contents());
-    [message.subject(), text, html].map(|part| part.unwrap_or_default().replace("\r\n", "\n").trim_end().to_owned())
+    [received.subject(), received.plain_text(), received.html()]
+        .map(|part| part.unwrap_or_default().trim_end().to_owned())
 }
 
 pub fn seal_key(byte: u8) -> (LinkKey, SealKey) {

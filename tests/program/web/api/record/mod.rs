@@ -121,7 +121,7 @@ async fn a_mail_is_sealed_by_the_server_and_arrives_once_with_its_attachment() {
     api.send("POST /mail", invoice).await.is(202);
     eventually(TIMEOUT, "the invoice arrives", async || !mailbox.received().is_empty()).await;
     let text = mailbox.take()[0].text();
-    assert!(MessageParser::default().parse(&text).unwrap().attachment(0).unwrap().contents() == file);
+    assert!(MessageParser::default().parse(&text).unwrap().attachments().next().unwrap().decoded() == file);
 
     let news = json!({ "recipients": ["bob@rcpt.example"], "subject": "News", "html": "<p>News", "bulk": true, "seal": false });
     let news = api.send("POST /mail", news).await.is(202);

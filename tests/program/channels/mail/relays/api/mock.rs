@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use mail_parser::{MessageParser, MimeHeaders};
+use mail_parser::MessageParser;
 use postrider::local::ca::Ca;
 use postrider::local::https::{Answer, Receiver, Request};
 use serde_json::{Value, json};
@@ -157,10 +157,10 @@ pub fn parse_body(content_type: &str, body: &[u8]) -> Value {
     }
     let form = [format!("Content-Type: {content_type}\r\n\r\n").as_bytes(), body].concat();
     let mut fields = BTreeMap::new();
-    for part in &MessageParser::default().parse(&form).unwrap().parts[1..] {
+    for part in MessageParser::default().parse(&form).unwrap().parts().skip(1) {
         let disposition = part.content_disposition().unwrap();
         let kind = if disposition.has_attribute("filename") { " (file)" } else { "" };
-        let value = String::from_utf8_lossy(part.contents()).into_owned();
+        let value = String::from_utf8_lossy(&part.decoded()).into_owned();
         assert_eq!(fields.insert(format!("{}{kind}", disposition.attribute("name").unwrap()), value), None);
     }
     json!(fields)
