@@ -20,7 +20,7 @@ concurrency:
 env:
   CARGO_FLAGS: --locked
   # The runner's own Rust changes every six weeks, and a new lint would then fail an unrelated change.
-  RUSTUP_TOOLCHAIN: "1.95.0"
+  RUSTUP_TOOLCHAIN: "1.100.1"
 
 jobs:
   plan:
@@ -58,6 +58,9 @@ jobs:
           fetch-depth: 0
       - name: Install Rust
         run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --no-self-update --profile minimal --component clippy,rustfmt
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - name: Install cargo-nextest
         if: matrix.command == '.ci/run' || startsWith(matrix.command, 'make test')
         run: cargo install --locked --debug cargo-nextest@0.9.143

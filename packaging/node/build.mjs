@@ -2,7 +2,7 @@
 // many installers run no script of a dependency. scripts/check/packages.sh fails if dist is stale.
 //
 // Two copies in one application would each have their own classes, which breaks `instanceof`. So package.json gives
-// `require` the ES modules too wherever that works: "module-sync" in newer Node.js, and "module" in bundlers.
+// `require` the ES modules too: by "module-sync" in Node.js, and by "module" in bundlers. Jest needs the other copy.
 
 import { execFileSync, execSync } from "node:child_process";
 import { chmodSync, existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";

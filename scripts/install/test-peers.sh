@@ -59,9 +59,6 @@ install_curl() { install curl; }
 have_ps() { have ps; }
 install_ps() { install procps; }
 
-have_node() { have node && have npm; }
-install_node() { install nodejs npm; }
-
 # The packages of Exim and OpenSMTPD conflict with Postfix's. So they are only unpacked, without their setuid bits, and the
 # libraries that they need are installed.
 servers=$folder/mail-servers
@@ -114,7 +111,12 @@ ensure curl curl curl
 ensure ps ps procps
 ensure umoci umoci umoci
 ensure locales "the locales de_DE.UTF-8 and tr_TR.UTF-8" locales-all
-ensure node "Node.js with npm" "nodejs npm"
+
+# Debian's Node.js is too old for the package.
+if ! have npm || ! node --eval 'process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)'; then
+    echo "Please install Node.js 26 or newer with npm: https://nodejs.org/en/download" >&2
+    exit 1
+fi
 
 complete() {
     [ -x "$folder/bin/python" ] && "$folder/bin/python" - "${packages[@]}" <<'PYTHON' 2>/dev/null

@@ -197,7 +197,6 @@ class Python(unittest.TestCase):
 
 class Node(unittest.TestCase):
     project: Project
-    old_node: str
 
     @classmethod
     def setUpClass(cls) -> None:
@@ -205,9 +204,6 @@ class Node(unittest.TestCase):
         shutil.copytree(ROOT / "tests/install/app", project.folder, dirs_exist_ok=True)
         project.types(manual("install.md", r"`(npm install \"git.*?)`"))
         project.types(f"{PROGRAM} migrate")
-        # Node.js before 20.19 cannot `require` an ES module. This flag makes later releases act alike.
-        flag = "--no-experimental-require-module"
-        cls.old_node = f"node {flag}" if project.tries(f"node {flag} -e 0").returncode == 0 else "node"
 
     def test_the_command_finds_the_program_or_says_how_to_get_it(self) -> None:
         self.project.checks_command("npx postrider")
@@ -215,20 +211,14 @@ class Node(unittest.TestCase):
     def test_jest_needs_no_configuration(self) -> None:
         self.assertIn("4 passed", self.project.types("npx jest --no-watchman --no-cache"))
 
-    def test_typescript_compiles_to_commonjs_that_runs_without_require_of_es_modules(self) -> None:
+    def test_typescript_compiles_to_commonjs_that_runs(self) -> None:
         for module in ("commonjs", "node16"):
             self.project.types(f"npx tsc --strict --target es2022 --types node --module {module} typed.ts")
-            self.assertEqual(
-                self.project.types(f"{self.old_node} typed.js {module}@example.com"), "https://shop.example/7\n"
-            )
+            self.assertEqual(self.project.types(f"node typed.js {module}@example.com"), "https://shop.example/7\n")
 
-    def test_require_and_import_work_together(self) -> None:
-        self.assertEqual(self.project.types(f"{self.old_node} mixed.mjs"), "two copies\n1\n")
+    def test_require_and_import_share_their_classes(self) -> None:
+        self.assertEqual(self.project.types("node mixed.mjs"), "one copy\n1\n")
         self.project.types("npx tsc --noEmit --strict --skipLibCheck --types node --module node16 mixed.mts")
-
-    def test_require_and_import_share_their_classes_if_node_can_require_an_es_module(self) -> None:
-        can = self.project.types("node --print process.features.require_module") == "true\n"
-        self.assertEqual(self.project.types("node mixed.mjs"), "one copy\n1\n" if can else "two copies\n1\n")
 
     def test_next_builds_the_quick_start_without_secrets_and_its_server_records(self) -> None:
         project = self.project

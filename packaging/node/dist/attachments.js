@@ -1,21 +1,23 @@
 /** Files that go with a mail, and their form in JSON. */
+import { types } from "node:util";
 import { isLine } from "./addresses.js";
 import { refuse } from "./errors.js";
-import { wellFormed } from "./sql.js";
 const TOKEN = "[!#$%&'*+.0-9A-Z^_`a-z{|}~-]+";
 const MEDIA_TYPE = new RegExp(`^${TOKEN}/${TOKEN}( *; *${TOKEN}=(${TOKEN}|"[ !#-:<-[^-~]*"))*$`);
 /** The size of the content in base64. */
 export function encodedBytes(attachment) {
     const { filename, content, contentType, contentId, ...unknown } = attachment;
+    // Under Jest, a Buffer is no instance of the test's Uint8Array.
+    const isContent = typeof content === "string" || types.isUint8Array(content);
     // Otherwise nodemailer's `encoding` or `cid` would be ignored, and the file would arrive damaged.
-    if (Object.keys(unknown).length > 0 || !(typeof content === "string" || content instanceof Uint8Array)) {
+    if (Object.keys(unknown).length > 0 || !isContent) {
         throw new TypeError("An attachment has a filename, its content as bytes or a string, and perhaps a contentType and a contentId. " +
             "For other attachments of nodemailer, use the transport in postrider/nodemailer.");
     }
     return Math.ceil(Buffer.byteLength(content) / 3) * 4;
 }
 export function encoded({ filename, content, contentType, contentId }) {
-    const given = (text) => (text ? wellFormed(String(text)) : undefined);
+    const given = (text) => (text ? String(text).toWellFormed() : undefined);
     const isRecoded = typeof content === "string" && Buffer.byteLength(content) > content.length;
     const type = isRecoded ? given(contentType)?.replace(/(; *charset=)[^;]+/i, "$1utf-8") : given(contentType);
     const names = { filename: given(filename) ?? "", content_type: type, content_id: given(contentId) };

@@ -1,10 +1,11 @@
 /** Turns the content of a mail into arguments of `send_mail`, or into the plaintext of a seal. */
+import { types } from "node:util";
 import { encoded, encodedBytes } from "./attachments.js";
 import { checkParts } from "./content-rules.js";
 import { refuse, refuseSize } from "./errors.js";
 import { checkMime } from "./mime.js";
-import { toJson, wellFormed } from "./sql.js";
-import { blanked, isObject } from "./templates.js";
+import { toJson } from "./sql.js";
+import { blanked } from "./templates.js";
 const MOST_BYTES = 16 * 1024 * 1024;
 export function contentArguments(content) {
     const { subject, text, html, replyTo, headers, template, fields, language, mime, attachments, ...unknown } = content;
@@ -16,7 +17,7 @@ export function contentArguments(content) {
         throw new TypeError(`A mail has no ${names.join(", ")}. The type Mail lists what it may have.${other}`);
     }
     // Before anything is encoded, so that a mail of any size is refused at once.
-    const bodies = [text, html, mime].map((body) => typeof body === "string" || body instanceof Uint8Array ? Buffer.byteLength(body) : 0);
+    const bodies = [text, html, mime].map((body) => typeof body === "string" || types.isUint8Array(body) ? Buffer.byteLength(body) : 0);
     checkSize([...bodies, ...(attachments ?? []).map(encodedBytes)].reduce((sum, size) => sum + size));
     return {
         subject: ["text", subject],
@@ -38,7 +39,7 @@ export function contentArguments(content) {
  */
 export function plaintextOf(content) {
     const given = Object.entries(content).flatMap(([name, [type, value]]) => {
-        const sent = type === "text" && (value ?? null) !== null ? wellFormed(String(value)) : value;
+        const sent = type === "text" && (value ?? null) !== null ? String(value).toWellFormed() : value;
         return isAbsent(name, sent) ? [] : [[name, sent]];
     });
     const { mime, ...parts } = Object.fromEntries(given);
@@ -78,11 +79,5 @@ function isAbsent(name, value) {
 }
 /** The value as a reader of its JSON gets it. `missing` stands in for each undefined property. */
 function asJson(value, missing) {
-    const replace = (each) => {
-        if (isObject(each) && Object.keys(each).some((name) => name !== wellFormed(name))) {
-            return Object.fromEntries(Object.entries(each).map(([name, member]) => [wellFormed(name), member]));
-        }
-        return typeof each === "string" ? wellFormed(each) : each === undefined ? missing : each;
-    };
-    return value === undefined ? undefined : JSON.parse(toJson(value, replace));
+    return value === undefined ? undefined : JSON.parse(toJson(value, missing));
 }

@@ -135,6 +135,14 @@ export class Recorder {
     removeAccount(id) {
         return this.#value("remove_account", () => ({ id: ["text", id] }));
     }
+    /** Sets whether an account gets announcements by e-mail, and returns whether that changed. */
+    setAnnouncements(account, wanted) {
+        return this.#value("set_announcements", () => ({ account: ["text", account], wanted: ["boolean", wanted] }));
+    }
+    /** Returns whether an account gets announcements by e-mail, or null if there is no such account. */
+    wantsAnnouncements(account) {
+        return outsideBatch(this.#connection, (connection) => run(connection, valueCall("wants_announcements", { account: ["text", account] })));
+    }
     /** Creates or renames the copy of a group, and returns whether anything changed. */
     putGroup(id, name) {
         return this.#value("put_group", () => ({ id: ["text", id], name: ["text", name] }));

@@ -133,11 +133,13 @@ function asText(type, value) {
             return `${value} seconds`;
     }
 }
-/** Like `JSON.stringify`, but a bigint becomes a string, because many readers round a large number. */
-export function toJson(value, replace = (each) => each) {
-    return JSON.stringify(value, (_, each) => (typeof each === "bigint" ? String(each) : replace(each)));
-}
-/** Replaces half a surrogate pair, which `slice` can leave behind. Neither PostgreSQL nor `serve` reads it in JSON. */
-export function wellFormed(text) {
-    return text.replace(/\p{Surrogate}/gu, "\ufffd");
+/**
+ * Like `JSON.stringify`, but each string and name is well-formed, and a bigint becomes a string, because many readers
+ * round a large number. `missing` stands in for each undefined property.
+ */
+export function toJson(value, missing) {
+    const json = JSON.stringify(value, (_, each) => typeof each === "bigint" ? String(each) : each === undefined ? missing : each);
+    // `slice` can leave half a surrogate pair behind, and neither PostgreSQL nor `serve` reads that in JSON.
+    // `JSON.stringify` escapes only those surrogates that have no partner. It returns undefined for a function.
+    return json?.replace(/\\\\|\\ud[89a-f][0-9a-f]{2}/g, (escaped) => (escaped === "\\\\" ? escaped : "\ufffd"));
 }

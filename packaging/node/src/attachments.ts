@@ -3,7 +3,6 @@
 import { types } from "node:util";
 import { isLine } from "./addresses.js";
 import { refuse } from "./errors.js";
-import { wellFormed } from "./sql.js";
 
 const TOKEN = "[!#$%&'*+.0-9A-Z^_`a-z{|}~-]+";
 const MEDIA_TYPE = new RegExp(`^${TOKEN}/${TOKEN}( *; *${TOKEN}=(${TOKEN}|"[ !#-:<-[^-~]*"))*$`);
@@ -41,7 +40,7 @@ export function encodedBytes(attachment: Attachment): number {
 }
 
 export function encoded({ filename, content, contentType, contentId }: Attachment): Encoded {
-  const given = (text?: string): string | undefined => (text ? wellFormed(String(text)) : undefined);
+  const given = (text?: string): string | undefined => (text ? String(text).toWellFormed() : undefined);
   const isRecoded = typeof content === "string" && Buffer.byteLength(content) > content.length;
   const type = isRecoded ? given(contentType)?.replace(/(; *charset=)[^;]+/i, "$1utf-8") : given(contentType);
   const names = { filename: given(filename) ?? "", content_type: type, content_id: given(contentId) };

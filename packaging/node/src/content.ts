@@ -5,7 +5,7 @@ import { type Attachment, encoded, encodedBytes } from "./attachments.js";
 import { checkParts, type Parts } from "./content-rules.js";
 import { refuse, refuseSize } from "./errors.js";
 import { checkMime } from "./mime.js";
-import { type Arguments, toJson, wellFormed } from "./sql.js";
+import { type Arguments, toJson } from "./sql.js";
 import { blanked } from "./templates.js";
 
 const MOST_BYTES = 16 * 1024 * 1024;
@@ -60,7 +60,7 @@ export function contentArguments(content: Content): Arguments {
  */
 export function plaintextOf(content: Arguments): [Buffer, Arguments] {
   const given = Object.entries(content).flatMap(([name, [type, value]]) => {
-    const sent = type === "text" && (value ?? null) !== null ? wellFormed(String(value)) : value;
+    const sent = type === "text" && (value ?? null) !== null ? String(value).toWellFormed() : value;
     return isAbsent(name, sent) ? [] : [[name, sent]];
   });
   const { mime, ...parts }: Parts & { mime?: Uint8Array } = Object.fromEntries(given);

@@ -193,11 +193,7 @@ export function toJson(value: unknown, missing?: null): string {
   const json = JSON.stringify(value, (_, each) =>
     typeof each === "bigint" ? String(each) : each === undefined ? missing : each,
   );
+  // `slice` can leave half a surrogate pair behind, and neither PostgreSQL nor `serve` reads that in JSON.
   // `JSON.stringify` escapes only those surrogates that have no partner. It returns undefined for a function.
   return json?.replace(/\\\\|\\ud[89a-f][0-9a-f]{2}/g, (escaped) => (escaped === "\\\\" ? escaped : "\ufffd"));
-}
-
-/** Replaces half a surrogate pair, which `slice` can leave behind. Neither PostgreSQL nor `serve` reads it in JSON. */
-export function wellFormed(text: string): string {
-  return text.replace(/\p{Surrogate}/gu, "\ufffd");
 }

@@ -116,7 +116,9 @@ async fn a_400_is_a_plain_refusal_unless_an_earlier_attempt_may_have_arrived() {
     let after_520 = world.answering(&["520 Unknown Error", "400 No"]).await;
     let after_crash = world.answering(&["400 No"]).await;
     let after_kill = world.answering(&["400 No"]).await;
-    for (client, receiver) in clients.iter().zip([&first, &after_503, &after_504, &after_520, &after_crash, &after_kill]) {
+    for (client, receiver) in
+        clients.iter().zip([&first, &after_503, &after_504, &after_520, &after_crash, &after_kill])
+    {
         world.register(client, receiver, "/").await;
     }
     world.tell(&clients).await;

@@ -5,23 +5,25 @@ exports.encodedBytes = encodedBytes;
 exports.encoded = encoded;
 exports.decoded = decoded;
 exports.checkAttachments = checkAttachments;
+const node_util_1 = require("node:util");
 const addresses_js_1 = require("./addresses.js");
 const errors_js_1 = require("./errors.js");
-const sql_js_1 = require("./sql.js");
 const TOKEN = "[!#$%&'*+.0-9A-Z^_`a-z{|}~-]+";
 const MEDIA_TYPE = new RegExp(`^${TOKEN}/${TOKEN}( *; *${TOKEN}=(${TOKEN}|"[ !#-:<-[^-~]*"))*$`);
 /** The size of the content in base64. */
 function encodedBytes(attachment) {
     const { filename, content, contentType, contentId, ...unknown } = attachment;
+    // Under Jest, a Buffer is no instance of the test's Uint8Array.
+    const isContent = typeof content === "string" || node_util_1.types.isUint8Array(content);
     // Otherwise nodemailer's `encoding` or `cid` would be ignored, and the file would arrive damaged.
-    if (Object.keys(unknown).length > 0 || !(typeof content === "string" || content instanceof Uint8Array)) {
+    if (Object.keys(unknown).length > 0 || !isContent) {
         throw new TypeError("An attachment has a filename, its content as bytes or a string, and perhaps a contentType and a contentId. " +
             "For other attachments of nodemailer, use the transport in postrider/nodemailer.");
     }
     return Math.ceil(Buffer.byteLength(content) / 3) * 4;
 }
 function encoded({ filename, content, contentType, contentId }) {
-    const given = (text) => (text ? (0, sql_js_1.wellFormed)(String(text)) : undefined);
+    const given = (text) => (text ? String(text).toWellFormed() : undefined);
     const isRecoded = typeof content === "string" && Buffer.byteLength(content) > content.length;
     const type = isRecoded ? given(contentType)?.replace(/(; *charset=)[^;]+/i, "$1utf-8") : given(contentType);
     const names = { filename: given(filename) ?? "", content_type: type, content_id: given(contentId) };

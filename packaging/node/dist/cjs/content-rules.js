@@ -10,7 +10,7 @@ const attachments_js_1 = require("./attachments.js");
 const errors_js_1 = require("./errors.js");
 const templates_js_1 = require("./templates.js");
 const OWN_HEADER = /^x-(?!envelope|forwarded|origina|received)[a-z0-9-]{1,60}$/i;
-const KNOWN_HEADER = /^(content-language|feedback-id|importance|in-reply-to|list-(id|unsubscribe(-post)?)|precedence|references)$/i;
+const KNOWN_HEADER = /^(auto-submitted|content-language|feedback-id|importance|in-reply-to|list-(id|unsubscribe(-post)?)|precedence|references)$/i;
 function checkParts(parts) {
     const { subject, text, html, reply_to: replyTo, headers, template, fields } = parts;
     const hasBody = (text ?? html) !== undefined;
@@ -42,8 +42,9 @@ function checkHeaders(headers) {
     for (const [name, value] of Object.entries(headers)) {
         const isOwn = OWN_HEADER.test(name);
         if (!isOwn && !KNOWN_HEADER.test(name)) {
-            (0, errors_js_1.refuse)(`the header ${JSON.stringify(name.slice(0, 80))} is not allowed`, "Use a name that begins with X- and says nothing about the route, or Content-Language, Feedback-ID, " +
-                "Importance, In-Reply-To, List-Id, List-Unsubscribe, List-Unsubscribe-Post, Precedence or References.");
+            (0, errors_js_1.refuse)(`the header ${JSON.stringify(name.slice(0, 80))} is not allowed`, "Use a name that begins with X- and says nothing about the route, or Auto-Submitted, " +
+                "Content-Language, Feedback-ID, Importance, In-Reply-To, List-Id, List-Unsubscribe, " +
+                "List-Unsubscribe-Post, Precedence or References.");
         }
         if (typeof value !== "string" || value === "" || !(0, addresses_js_1.isLine)(value, 900) || (!isOwn && /[^ -~]/.test(value))) {
             (0, errors_js_1.refuse)(`the value of the header ${name} is not allowed`, "Pass a text of one line with 1 to 900 bytes. Only headers that begin with X- may have more than ASCII.");

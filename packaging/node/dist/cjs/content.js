@@ -3,6 +3,7 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.contentArguments = contentArguments;
 exports.plaintextOf = plaintextOf;
+const node_util_1 = require("node:util");
 const attachments_js_1 = require("./attachments.js");
 const content_rules_js_1 = require("./content-rules.js");
 const errors_js_1 = require("./errors.js");
@@ -20,7 +21,7 @@ function contentArguments(content) {
         throw new TypeError(`A mail has no ${names.join(", ")}. The type Mail lists what it may have.${other}`);
     }
     // Before anything is encoded, so that a mail of any size is refused at once.
-    const bodies = [text, html, mime].map((body) => typeof body === "string" || body instanceof Uint8Array ? Buffer.byteLength(body) : 0);
+    const bodies = [text, html, mime].map((body) => typeof body === "string" || node_util_1.types.isUint8Array(body) ? Buffer.byteLength(body) : 0);
     checkSize([...bodies, ...(attachments ?? []).map(attachments_js_1.encodedBytes)].reduce((sum, size) => sum + size));
     return {
         subject: ["text", subject],
@@ -42,7 +43,7 @@ function contentArguments(content) {
  */
 function plaintextOf(content) {
     const given = Object.entries(content).flatMap(([name, [type, value]]) => {
-        const sent = type === "text" && (value ?? null) !== null ? (0, sql_js_1.wellFormed)(String(value)) : value;
+        const sent = type === "text" && (value ?? null) !== null ? String(value).toWellFormed() : value;
         return isAbsent(name, sent) ? [] : [[name, sent]];
     });
     const { mime, ...parts } = Object.fromEntries(given);
@@ -82,11 +83,5 @@ function isAbsent(name, value) {
 }
 /** The value as a reader of its JSON gets it. `missing` stands in for each undefined property. */
 function asJson(value, missing) {
-    const replace = (each) => {
-        if ((0, templates_js_1.isObject)(each) && Object.keys(each).some((name) => name !== (0, sql_js_1.wellFormed)(name))) {
-            return Object.fromEntries(Object.entries(each).map(([name, member]) => [(0, sql_js_1.wellFormed)(name), member]));
-        }
-        return typeof each === "string" ? (0, sql_js_1.wellFormed)(each) : each === undefined ? missing : each;
-    };
-    return value === undefined ? undefined : JSON.parse((0, sql_js_1.toJson)(value, replace));
+    return value === undefined ? undefined : JSON.parse((0, sql_js_1.toJson)(value, missing));
 }

@@ -135,6 +135,10 @@ export declare class Recorder {
     putAccount(account: Account): Promise<boolean>;
     /** Removes the copy of an account, and returns whether it existed. */
     removeAccount(id: Id): Promise<boolean>;
+    /** Sets whether an account gets announcements by e-mail, and returns whether that changed. */
+    setAnnouncements(account: Id, wanted: boolean): Promise<boolean>;
+    /** Returns whether an account gets announcements by e-mail, or null if there is no such account. */
+    wantsAnnouncements(account: Id): Promise<boolean | null>;
     /** Creates or renames the copy of a group, and returns whether anything changed. */
     putGroup(id: Id, name: string): Promise<boolean>;
     /** Removes the copy of a group, and returns whether it existed. */

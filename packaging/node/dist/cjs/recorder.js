@@ -138,6 +138,14 @@ class Recorder {
     removeAccount(id) {
         return this.#value("remove_account", () => ({ id: ["text", id] }));
     }
+    /** Sets whether an account gets announcements by e-mail, and returns whether that changed. */
+    setAnnouncements(account, wanted) {
+        return this.#value("set_announcements", () => ({ account: ["text", account], wanted: ["boolean", wanted] }));
+    }
+    /** Returns whether an account gets announcements by e-mail, or null if there is no such account. */
+    wantsAnnouncements(account) {
+        return (0, prisma_batch_js_1.outsideBatch)(this.#connection, (connection) => (0, sql_js_1.run)(connection, (0, sql_js_1.valueCall)("wants_announcements", { account: ["text", account] })));
+    }
     /** Creates or renames the copy of a group, and returns whether anything changed. */
     putGroup(id, name) {
         return this.#value("put_group", () => ({ id: ["text", id], name: ["text", name] }));

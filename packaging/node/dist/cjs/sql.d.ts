@@ -36,8 +36,9 @@ export declare function eachOf<T, V>(name: string, each: Arguments[], shared: Ar
 export declare function record<T>(connection: Connection, call: Call<T> | Promise<Call<T>>): Promise<T>;
 /** Runs a call so that its error leaves the caller's transaction usable. */
 export declare function run<T>(connection: Connection, call: Call<T>, transaction?: string): Promise<T>;
-/** Like `JSON.stringify`, but a bigint becomes a string, because many readers round a large number. */
-export declare function toJson(value: unknown, replace?: (each: unknown) => unknown): string;
-/** Replaces half a surrogate pair, which `slice` can leave behind. Neither PostgreSQL nor `serve` reads it in JSON. */
-export declare function wellFormed(text: string): string;
+/**
+ * Like `JSON.stringify`, but each string and name is well-formed, and a bigint becomes a string, because many readers
+ * round a large number. `missing` stands in for each undefined property.
+ */
+export declare function toJson(value: unknown, missing?: null): string;
 export {};

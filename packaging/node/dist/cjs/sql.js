@@ -7,7 +7,6 @@ exports.eachOf = eachOf;
 exports.record = record;
 exports.run = run;
 exports.toJson = toJson;
-exports.wellFormed = wellFormed;
 const drivers_js_1 = require("./drivers.js");
 const errors_js_1 = require("./errors.js");
 /** The forms of `call_with_texts` for each function, with their arguments in order. The cheapest comes first. */
@@ -142,11 +141,13 @@ function asText(type, value) {
             return `${value} seconds`;
     }
 }
-/** Like `JSON.stringify`, but a bigint becomes a string, because many readers round a large number. */
-function toJson(value, replace = (each) => each) {
-    return JSON.stringify(value, (_, each) => (typeof each === "bigint" ? String(each) : replace(each)));
-}
-/** Replaces half a surrogate pair, which `slice` can leave behind. Neither PostgreSQL nor `serve` reads it in JSON. */
-function wellFormed(text) {
-    return text.replace(/\p{Surrogate}/gu, "\ufffd");
+/**
+ * Like `JSON.stringify`, but each string and name is well-formed, and a bigint becomes a string, because many readers
+ * round a large number. `missing` stands in for each undefined property.
+ */
+function toJson(value, missing) {
+    const json = JSON.stringify(value, (_, each) => typeof each === "bigint" ? String(each) : each === undefined ? missing : each);
+    // `slice` can leave half a surrogate pair behind, and neither PostgreSQL nor `serve` reads that in JSON.
+    // `JSON.stringify` escapes only those surrogates that have no partner. It returns undefined for a function.
+    return json?.replace(/\\\\|\\ud[89a-f][0-9a-f]{2}/g, (escaped) => (escaped === "\\\\" ? escaped : "\ufffd"));
 }

@@ -5,6 +5,8 @@ exports.recordedMail = recordedMail;
 const attachments_js_1 = require("./attachments.js");
 const seal_js_1 = require("./seal.js");
 const sql_js_1 = require("./sql.js");
+/** Brackets belong to a link only in pairs, and the punctuation at its end belongs to the sentence. */
+const LINK = /https?:\/\/(?:[^\s<>"()[\]“”«»。、（）「」]|\([^\s()]*\)|\[[^\s[\]]*\])+(?<![.,:;!?*'’…])/g;
 const statement = (parameter) => `
   with mail as (select id, channel, metadata, payload -> 'message' as message from postrider.deliveries
                  where channel in ('email', 'announcement') and status = 'pending' and payload #>> '{message,kind}' = 'mail'
@@ -24,7 +26,7 @@ function shown(all) {
     const { id, address: to, sender, subject, text, html, reply_to: replyTo, headers, template, fields, language } = all;
     const mime = all.mime === undefined ? undefined : Buffer.from(all.mime, "base64");
     const content = { subject, text, html, replyTo, headers, template, fields, language, mime };
-    const [attachments, links] = [all.attachments?.map(attachments_js_1.decoded), text?.match(/https?:\/\/\S+/g) ?? []];
+    const [attachments, links] = [all.attachments?.map(attachments_js_1.decoded), text?.match(LINK) ?? []];
     return { id, to, sender, ...content, attachments, reference: all.reference, channel: all.channel, links };
 }
 /** The content that is sealed, or that stands in a table of its own. */
