@@ -52,9 +52,10 @@ impl ProgramOutput {
     }
 }
 
-/// The program that Cargo built with the tests. They are in the folder `deps` beside it.
+/// The program that Cargo built with the tests. They are somewhere in the folder `build` beside it.
 fn path() -> PathBuf {
-    std::env::current_exe().unwrap().ancestors().nth(2).unwrap().join("postrider")
+    let test = std::env::current_exe().unwrap();
+    test.ancestors().find(|folder| folder.ends_with("build")).unwrap().with_file_name("postrider")
 }
 
 pub fn command(arguments: &[&str]) -> Command {
