@@ -129,8 +129,8 @@ class Backend(TestCase):
         exec(example, {"readers": [("bob@club.test", "b" * 90), ("cy@club.test", "c")]})
         *news, code = recorded_mail(connection, seal_key())
         self.assertEqual([mail.channel for mail in (*news, code)], ["announcement", "announcement", "email"])
-        for mail, token in zip(news, ("b" * 90, "c"), strict=True):
-            self.assertEqual(mail.mime["List-Unsubscribe"].strip(), f"<https://shop.example/news/leave/{token}>")
+        for letter, token in zip(news, ("b" * 90, "c"), strict=True):
+            self.assertEqual(letter.mime["List-Unsubscribe"].strip(), f"<https://shop.example/news/leave/{token}>")
 
     def test_the_manuals_urls_give_each_password_reset_a_reference(self) -> None:
         [example] = [block for block in printed("docs/python.md", "python") if "PasswordResetView" in block]
