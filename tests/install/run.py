@@ -16,7 +16,6 @@ import os
 import queue
 import re
 import shutil
-import signal
 import socket
 import socketserver
 import ssl
@@ -173,34 +172,13 @@ def sends_a_reset(way: str, program: list[Path]) -> None:
             "POSTRIDER_SEAL_KEY": os.urandom(32).hex(),
             "POSTRIDER_SMTP_URLS": url,
             "POSTRIDER_MAIL_FROM": "no-reply@shop.example",
-            "POSTRIDER_LISTEN": "127.0.0.1:0",
         }
         [commands] = [block for block in examples("sh", "README.md") if "cargo run" in block]
         assert set(re.findall(r"\b([A-Z_]+)=", commands)) == set(variables), f"other variables in:\n{commands}"
-        with subprocess.Popen(program, env=os.environ | variables, stdout=subprocess.PIPE) as process:
-            try:
-                mail = mails.get(timeout=60)
-                assert b"Subject: Reset your password" in mail, mail
-                assert process.stdout
-                timer = threading.Timer(30, process.kill)
-                timer.start()
-                is_reported = any(b"The relay has accepted the mail." in line for line in process.stdout)
-                assert is_reported, "no result is printed"
-                timer.cancel()
-                interrupt(process)
-                assert process.wait(30) == 0
-            finally:
-                process.kill()
-    print(f"ok: the README's example from {way} delivered a reset, and stopped on Ctrl-C", flush=True)
-
-
-def interrupt(process: subprocess.Popen[bytes]) -> None:
-    """Sends SIGINT once the process handles it. The example's mail can arrive before that."""
-    deadline, status = time.monotonic() + 30, Path(f"/proc/{process.pid}/status")
-    while not int(status.read_text().split("SigCgt:")[1].split()[0], 16) & (1 << (signal.SIGINT - 1)):
-        assert time.monotonic() < deadline, "the example does not wait for Ctrl-C"
-        time.sleep(0.01)
-    process.send_signal(signal.SIGINT)
+        printed = subprocess.run(program, env=os.environ | variables, stdout=subprocess.PIPE, timeout=60, check=True)
+        assert b"The relay has accepted the mail." in printed.stdout, printed.stdout
+        assert b"Subject: Reset your password" in mails.get_nowait()
+    print(f"ok: the README's example from {way} delivered a reset", flush=True)
 
 
 def from_packages(folder, receiver):
