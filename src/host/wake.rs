@@ -168,6 +168,8 @@ impl Waker {
         let pool = queue.pool();
         let listener = listener.insert(timeout(DATABASE_TIMEOUT, PgListener::connect_with(pool)).await??);
         listener.ignore_pool_close_event(true);
+        // sqlx would try again without a pause, for as long as new connections break.
+        listener.eager_reconnect(false);
         timeout(DATABASE_TIMEOUT, listener.listen(NOTIFY_CHANNEL)).await??;
 
         let echo = format!("echo:{}", Uuid::new_v4());
@@ -190,8 +192,11 @@ impl Waker {
                 // These claimers were woken at the commit, so another claim would find nothing.
                 Ok(Ok(Some(notification))) if notification.payload().ends_with(self.origin_tag()) => {}
                 Ok(Ok(Some(notification))) => self.wake_from_payload(notification.payload(), queue, channels),
-                // The connection was lost and opened again. Notifications in between are lost.
-                Ok(Ok(None)) => self.wake_all_claimers(channels),
+                // The connection was lost, and so are the notifications until it is open again.
+                Ok(Ok(None)) => {
+                    timeout(DATABASE_TIMEOUT, listener.acquire()).await??;
+                    self.wake_all_claimers(channels);
+                }
                 Ok(Err(error)) => return Err(error.into()),
                 Err(_elapsed) if awaits_echo => {
                     return Err("none arrived; a pooler in transaction mode may drop them".into());

@@ -13,12 +13,12 @@ use tokio::time::{sleep, timeout};
 
 use super::database_url::{DatabaseUrl, format_address};
 use super::pools::TrackedPools;
-use super::provider::ensure_crypto_provider;
 use super::search::{NoPrimary, NotPrimaryError, PROBE_TIMEOUT, check_is_primary, connect, find_primary};
+use super::tls::prepare_tls;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// sqlx does not announce a change of a pool's options, so they are compared this often.
-const OPTIONS_POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Nothing announces a change of a host's options or of a certificate file, so the pools get their options this often.
+const OPTIONS_REFRESH_INTERVAL: Duration = Duration::from_millis(250);
 /// A check that takes longer starts a search. A server that is only slow wins it again.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -64,7 +64,7 @@ impl PrimaryTracker {
     }
 
     pub(super) fn options(&self) -> PgConnectOptions {
-        ensure_crypto_provider(match &self.source_pool {
+        prepare_tls(match &self.source_pool {
             Some(pool) => pool.connect_options().as_ref().clone(),
             None => self.url.hosts()[self.host_index()].clone(),
         })
@@ -95,23 +95,19 @@ impl PrimaryTracker {
         let _ = choice.wait_for(|choice| choice.moved_at != before).await;
     }
 
-    /// Keeps `pools` on the primary, until it is dropped.
+    /// Keeps `pools` on the primary and their options current, until it is dropped. New options leave open connections
+    /// as they are.
     pub(super) async fn follow(&self, pools: &TrackedPools) {
-        match self.source_pool {
-            Some(_) => self.follow_source_pool(pools).await,
-            None => self.follow_failovers(pools).await,
-        }
-    }
-
-    /// Passes each change of the host's options on to `pools`. Open connections stay, as the host's do.
-    async fn follow_source_pool(&self, pools: &TrackedPools) {
-        let mut passed_on = None;
-        while let Some(current) = self.source_pool.as_ref().map(|pool| pool.connect_options()) {
-            if passed_on.as_ref().is_none_or(|last| !Arc::ptr_eq(last, &current)) {
+        let refreshing = async {
+            loop {
                 pools.refresh_connect_options(self);
-                passed_on = Some(current);
+                sleep(OPTIONS_REFRESH_INTERVAL).await;
             }
-            sleep(OPTIONS_POLL_INTERVAL).await;
+        };
+        if self.url.needs_primary_check() {
+            tokio::join!(refreshing, self.follow_failovers(pools));
+        } else {
+            refreshing.await;
         }
     }
 

@@ -21,8 +21,8 @@
 mod database_url;
 mod follow;
 mod pools;
-mod provider;
 mod search;
+mod tls;
 
 use std::fmt;
 use std::future::pending;
@@ -56,7 +56,7 @@ use crate::model::mutex::IgnorePoison;
 #[derive(Clone)]
 pub struct Primary {
     tracker: PrimaryTracker,
-    /// `None` if there is nothing to choose.
+    /// `None` if there is nothing to choose, and no certificate file to read again.
     follower: Option<Arc<FailoverFollower>>,
     pool_owner: Arc<PoolOwner>,
 }
@@ -91,7 +91,8 @@ impl Primary {
     /// No host was a primary in time. The error has the reason of each.
     pub async fn find(url: DatabaseUrl, timeout: Duration) -> Result<Self, NoPrimary> {
         if !url.needs_primary_check() {
-            return Ok(Self { tracker: PrimaryTracker::new(url, 0), follower: None, pool_owner: Arc::default() });
+            let follower = (!url.tls_files.is_empty()).then(Arc::default);
+            return Ok(Self { tracker: PrimaryTracker::new(url, 0), follower, pool_owner: Arc::default() });
         }
         let mut no_primary = NoPrimary::from_url(&url);
         let searching = search::find_primary(&url, None, |so_far| {
@@ -175,7 +176,7 @@ impl Primary {
         pool
     }
 
-    /// The task that follows the primary, or the options of a host's pool.
+    /// The task that follows the primary, and keeps the pools' options current.
     pub(crate) fn follower_task(&self) -> Option<SupervisedTask> {
         Some(self.follower.as_ref()?.task.get()?.0.clone())
     }

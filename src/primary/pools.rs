@@ -32,8 +32,8 @@ pub(crate) async fn responds_to_ping(connection: &mut PgConnection) -> bool {
     matches!(timeout(PING_TIMEOUT, connection.ping()).await, Ok(Ok(())))
 }
 
-/// Tests a connection that comes back to a pool of Postrider's. If a call is dropped during its `begin`, sqlx 0.9.0
-/// leaves the transaction open. Later calls would then commit nothing, and keep their locks.
+/// Tests a connection that comes back to a pool of Postrider's. If it were left in a transaction, later calls would
+/// commit nothing, and keep their locks.
 pub(crate) async fn is_outside_a_transaction(connection: &mut PgConnection) -> bool {
     // After any statement, sqlx reads the server's own status. An empty one would pass in a transaction that has
     // failed.

@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::database_url::{DatabaseUrl, format_address};
-use super::provider::ensure_crypto_provider;
+use super::tls::prepare_tls;
 use crate::model::boxed::BoxFuture;
 
 /// The time limit for connecting to a host and asking it.
@@ -141,7 +141,7 @@ fn probe(options: PgConnectOptions, needs_writable: bool) -> BoxFuture<'static, 
 
 /// Leaves out `extra_float_digits`, which poolers refuse.
 pub(super) async fn connect(options: PgConnectOptions) -> Result<PgConnection, sqlx::Error> {
-    let options = ensure_crypto_provider(options).application_name("postrider");
+    let options = prepare_tls(options).application_name("postrider");
     options.extra_float_digits(None).disable_statement_logging().connect().await
 }
 

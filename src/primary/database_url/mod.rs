@@ -9,7 +9,7 @@
 //!   ignores other unsupported parameters and `PGSERVICE`, with a warning. `application_name` is always `postrider`.
 //! - In the password file, a line for the `hostaddr` counts before one for the `host`. A line for the default host
 //!   counts before one for a socket's folder. It warns if the two passwords differ.
-//! - `PGHOSTADDR` applies only if the URL names no host, and `PGPORT` applies to every host without a port.
+//! - `PGPORT` applies to every host without a port.
 //! - `+` means a space in every parameter except `password`. An `@` in a database's name must be written as `%40`.
 //! - It trusts the public certificate authorities in addition to `sslrootcert`. So `verify-ca` checks the server's name
 //!   too, like `verify-full`.
@@ -57,7 +57,6 @@ pub struct DatabaseUrl {
     /// Never empty.
     hosts: Vec<PgConnectOptions>,
     needs_writable: bool,
-    #[cfg_attr(not(feature = "embed"), allow(dead_code))]
     pub(crate) tls_files: TlsFiles,
 }
 
@@ -156,7 +155,9 @@ fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Databa
         };
         let has_no_host = name.is_empty() && address.is_empty();
         let name = if has_no_host { defaults::LOCALHOST } else { name };
-        let host_and_port = [if address.is_empty() { ("host", name) } else { ("hostaddr", address) }, ("port", port)];
+        // Messages name the `host` of the options, so that is the address too.
+        let host = if address.is_empty() { name } else { address };
+        let host_and_port = [("host", host), ("hostaddr", address), ("port", port)];
 
         // sqlx reads the password file only when it parses a URL.
         let mut query = Serializer::new(String::new());

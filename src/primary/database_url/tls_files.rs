@@ -41,6 +41,10 @@ impl TlsFiles {
         Self { paths_by_setting }
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.paths_by_setting.is_empty()
+    }
+
     /// The next step, if reading one of the files fails in the same way as the connection did.
     #[cfg_attr(not(feature = "embed"), allow(dead_code))]
     pub(crate) fn advice_for(&self, error: &sqlx::Error) -> Option<String> {

@@ -176,8 +176,8 @@ impl DedicatedSession {
 /// Statements are logged at TRACE, whatever a host's pool does with its own. Idle actors would write 2 GB of SQL a day.
 /// Slow ones are no exception, because the actors name a slow call in one line.
 ///
-/// The statement cache is on, whatever the URL or a host's pool says. Without it, sqlx 0.9.0 still names each statement
-/// but never closes one, so the server's memory grows with each call.
+/// The statement cache is on, whatever the URL or a host's pool says. Without it, PostgreSQL would parse each statement
+/// again for each call.
 pub(crate) fn with_startup_options(options: PgConnectOptions) -> PgConnectOptions {
     options
         .application_name("postrider")

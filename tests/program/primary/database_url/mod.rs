@@ -5,14 +5,16 @@ mod libpq;
 use std::sync::Arc;
 
 use postrider::local::ca::Ca;
+use postrider::primary::Primary;
+use sqlx::postgres::PgPoolOptions;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
-use support::TestDatabase;
-use support::program::{command, run, run_command};
+use support::program::{TIMEOUT, command, run, run_command};
 use support::relay::Relay;
+use support::{TestDatabase, eventually};
 
 fn url(database: &TestDatabase, ports: &[u16], query: &str) -> String {
     let hosts: Vec<String> = ports.iter().map(|port| format!("127.0.0.1:{port}")).collect();
@@ -44,13 +46,11 @@ async fn ssl_true_never_connects_in_plain_text() {
     list("ssl=true").await.failed(7, &["TLS"]);
 }
 
-#[tokio::test]
-async fn the_server_is_checked_against_the_roots_that_the_url_names() {
-    let (database, ca, other) = (support::granted_database().await, Ca::new(), Ca::new());
-    let relay = Relay::start(&database.options()).await;
+/// Like [`listen`], with a certificate from `ca` in front of `relay`.
+async fn listen_with_tls(relay: &Relay, ca: &Ca) -> (u16, JoinSet<()>) {
     let behind = relay.options().get_port();
     let tls = TlsAcceptor::from(Arc::new(ca.certify(&["127.0.0.1"]).server_config()));
-    let (port, _listening) = listen(move |mut client| {
+    listen(move |mut client| {
         let tls = tls.clone();
         async move {
             client.read_u64().await.unwrap(); // SSLRequest
@@ -60,7 +60,28 @@ async fn the_server_is_checked_against_the_roots_that_the_url_names() {
             _ = tokio::io::copy_bidirectional(&mut client, &mut server).await;
         }
     })
-    .await;
+    .await
+}
+
+#[tokio::test]
+async fn a_renewed_certificate_file_is_read_without_a_restart() {
+    let (database, ca, former) = (support::granted_database().await, Ca::new(), Ca::new());
+    let relay = Relay::start(&database.options()).await;
+    let (port, _listening) = listen_with_tls(&relay, &ca).await;
+    let query = format!("sslmode=verify-full&sslrootcert={}", former.path().display());
+    let primary = Primary::find(url(&database, &[port], &query).parse().unwrap(), TIMEOUT).await.unwrap();
+    let pool = primary.pool(PgPoolOptions::new());
+    assert!(pool.acquire().await.is_err());
+
+    std::fs::copy(ca.path(), former.path()).unwrap();
+    eventually(TIMEOUT, "the pool trusts the new root", async || pool.acquire().await.is_ok()).await;
+}
+
+#[tokio::test]
+async fn the_server_is_checked_against_the_roots_that_the_url_names() {
+    let (database, ca, other) = (support::granted_database().await, Ca::new(), Ca::new());
+    let relay = Relay::start(&database.options()).await;
+    let (port, _listening) = listen_with_tls(&relay, &ca).await;
     for (trusted, code) in [(&ca, 0), (&other, 7)] {
         for query in ["sslrootcert=system", &format!("sslmode=require&sslrootcert={}", trusted.path().display())] {
             let mut list = command(&[
