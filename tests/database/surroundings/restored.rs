@@ -72,8 +72,8 @@ async fn functions_that_a_restore_without_privileges_opened_to_all_are_named_and
     check_function_privileges(connection).await.unwrap();
     assert_eq!(callable("pg_read_all_data").await, 0);
     assert_eq!(callable("pg_signal_backend").await, 1);
-    // It gets all but the eight that read or delete deliveries or change accounts.
-    assert_eq!(callable("pg_stat_scan_tables").await, all - 8);
+    // It gets all but the ten that read or delete deliveries, or read or change accounts.
+    assert_eq!(callable("pg_stat_scan_tables").await, all - 10);
 }
 
 #[tokio::test]

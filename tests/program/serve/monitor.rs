@@ -43,13 +43,6 @@ async fn a_refused_ping_is_logged_without_the_url_even_if_the_monitor_repeats_it
 }
 
 #[tokio::test]
-async fn a_monitor_on_this_machine_is_refused_with_the_flag_that_admits_it() {
-    let url = format!("https://127.0.0.1:1/push/{TOKEN}");
-    let refusal = run_command(with_variables("serve", NO_DATABASE, &[("POSTRIDER_MONITOR_URL", &url)])).await.stderr;
-    assert!(refusal.contains("set --allow-network-for-tests-and-demos to 127.0.0.0/8"), "{refusal}");
-}
-
-#[tokio::test]
 async fn an_outage_a_copy_and_doctor_do_not_ping() {
     let (scratch, database) = (temp_dir(), support::granted_database().await);
     let receiving = Receiving::content(&scratch).await;
@@ -121,7 +114,7 @@ async fn pings_stop_while_the_database_refuses_writes_although_no_message_waits(
 
 #[tokio::test]
 async fn an_unusable_monitor_url_is_refused_and_not_printed() {
-    for (start, advice) in [("http://127.0.0.1", "https"), ("https://127.0.0.2", "--private-network")] {
+    for (start, advice) in [("http://127.0.0.1", "https"), ("https://127.0.0.2", "and-demos to 127.0.0.0/8")] {
         let url = format!("{start}/{TOKEN}");
         let output = run_command(with_variables("serve", NO_DATABASE, &[("POSTRIDER_MONITOR_URL", &url)])).await;
         assert!(!output.failed(2, &["POSTRIDER_MONITOR_URL", advice]).stderr.contains(TOKEN));

@@ -16,7 +16,7 @@ use tokio_rustls::TlsAcceptor;
 
 use super::results::{ExpectedResult, ResultsTable, wait_until_settled};
 use super::{DemoContext, LOOPBACK, Result, print};
-use crate::commands::deliveries::table::{terminal_width, truncate};
+use crate::commands::deliveries::table::{terminal_width, truncate, wrap};
 
 const DOMAIN: &str = "id.example.com";
 const VERIFY_PATH: &str = "/email/verify/";
@@ -132,10 +132,12 @@ impl MailDemo {
 
 /// Prints the message up to its link.
 fn print_message(message: &Received) {
+    const QUOTED_WIDTH: usize = 72;
     let text = message.plain_text().unwrap_or_default();
     let fields = ["From", "To", "Subject", "Message-ID"];
     let fields = fields.map(|name| format!("{name}: {}", message.field(name).unwrap_or_default()));
-    for line in fields.iter().map(String::as_str).chain([""]).chain(text.trim_end().lines()) {
+    let body = text.trim_end().lines().flat_map(|line| wrap(line, QUOTED_WIDTH));
+    for line in fields.into_iter().chain([String::new()]).chain(body) {
         print(truncate(format!("   | {line}").trim_end(), terminal_width().unwrap_or(usize::MAX)));
         if line.contains(VERIFY_PATH) {
             break;

@@ -101,7 +101,7 @@ fn a_field_that_is_left_out_is_found() {
     );
     assert_rejected(
         check_replaced("layout", TemplateFormat::Text, "{{> @partial-block}}", ""),
-        "account_recovered.txt does not use at",
+        "layout.txt: this layout leaves out the e-mail's content; write {{> @partial-block}} where it belongs",
     );
 }
 
@@ -266,7 +266,8 @@ fn every_file_of_the_templates_is_part_of_the_program() {
 
 #[test]
 fn a_text_begins_with_its_subject() {
-    let message = "alert.txt must begin with the subject and an empty line: write `Subject: Welcome`, an empty line, and the text";
+    let message = "alert.txt must begin with the subject and an empty line: write `Subject: Welcome`, an empty line, and the text, \
+                   and put no comment or invisible mark before them";
     assert_rejected(check_replaced("alert", TemplateFormat::Text, "Subject: ", ""), message);
     assert_rejected(
         check_replaced("alert", TemplateFormat::Text, "Subject: {{title}}\n\n", "Subject: {{title}}\n"),

@@ -47,7 +47,7 @@ async fn a_folder_adds_mails_and_languages_and_a_bad_one_keeps_the_old_templates
     let invitation =
         mail("invitation", json!({"team": "<b>\r\nBcc: {{x}}", "token": "\"a", "members": [{"name": "Bob"}]}));
     let html = "<a href=\"https://mill.example/join/&quot;a\">&lt;b&gt;\nBcc: {{x}}</a>";
-    assert_eq!(sent(invitation.clone(), "fr").await, ["Join <b> Bcc: {{x}}", "Bob\nRegards", html]);
+    assert_eq!(sent(invitation.clone(), "fr").await, ["Join <b> Bcc: {{x}}", "Bob \nRegards", html]);
     assert_eq!(sent(invitation.clone(), "de_AT").await, ["Komm zu <b> Bcc: {{x}}", "Hallo\nGrüße", ""]);
     assert_eq!(sent(invitation.clone(), "rm, DE-ch;q=0.9").await[1], "Hallo\nGrüsse");
 
