@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use postrider_actors::{Outcome, Reason};
 use sqlx::PgConnection;
+use uuid::Uuid;
 
 use super::body::SearchFilter;
 use super::conflicts::NameHolder;
@@ -20,7 +21,7 @@ use super::remaining_access::errors_before_reading;
 use super::response::ScimResponse;
 use super::subject::Subject;
 use crate::identity::directory::ids::DestinationId;
-use crate::model::error_kinds::{WAITING_FOR_EVIDENCE, WAITING_FOR_NAME};
+use crate::model::error_kinds::{KindTrait, WAITING_FOR_EVIDENCE, WAITING_FOR_NAME};
 use crate::queue::sql::attempt_field;
 
 /// Notes that a read has missed the resource of `subject`. It may only have been too new for that read.
@@ -36,7 +37,19 @@ pub(super) async fn note_possible_creation(
     note.bind(destination).bind(subject.id()).execute(connection).await.map(drop)
 }
 
-/// Whether an unfinished delivery about `subject` has had an attempt that got as far as a request.
+/// The accounts that have no link, and that a POST may have created at `destination`.
+pub(super) async fn list_possibly_created(
+    connection: &mut PgConnection,
+    destination: DestinationId,
+) -> Result<Vec<Uuid>, sqlx::Error> {
+    let list = sqlx::query_scalar(
+        "select a.id from postrider_identity.scim_creations c join postrider_identity.accounts a on a.id = c.subject
+          where c.destination_id = $1",
+    );
+    list.bind(destination).persistent(false).fetch_all(connection).await
+}
+
+/// Whether an unfinished delivery about `subject` has had an attempt that the destination may have heard.
 pub(super) async fn has_reached_destination(
     connection: &mut PgConnection,
     destination: DestinationId,
@@ -49,7 +62,8 @@ pub(super) async fn has_reached_destination(
         attempt_field!("h.entry", error),
         " <> all ($3))"
     ));
-    let read = read.bind(destination.to_string()).bind(subject.id().to_string()).bind(errors_before_reading());
+    let unheard = [errors_before_reading(), KindTrait::BeforeMessage.names()].concat();
+    let read = read.bind(destination.to_string()).bind(subject.id().to_string()).bind(unheard);
     read.persistent(false).fetch_one(connection).await
 }
 

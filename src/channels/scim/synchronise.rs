@@ -10,6 +10,7 @@ use uuid::Uuid;
 use super::assignment::standing::find_unseen_changes;
 use super::assignment::{is_assigned, list_groups, list_members};
 use super::content::DesiredResource;
+use super::creation::list_possibly_created;
 use super::dirty::mark_all_dirty;
 use super::links::list_linked_subjects;
 use super::subject::Subject;
@@ -205,7 +206,11 @@ pub(super) async fn synchronise_except(
 
     if is_assigned(connection, destination).await? {
         replaced.retain(|older| !older.is_group && verdicts.get(&older.subject) == Some(&Verdict::InSync));
-        let users = BTreeSet::from_iter(replaced.iter().map(|older| older.subject));
+        let mut users = BTreeSet::from_iter(replaced.iter().map(|older| older.subject));
+        // No source lists a leaver whose creation had no answer, because she has neither a link nor a group.
+        let unlinked = list_possibly_created(connection, destination).await?;
+        users.extend(unlinked.into_iter().filter(|id| !verdicts.contains_key(id)));
+
         let users = Vec::from_iter(users.into_iter().map(|id| Subject::User(AccountId(id))));
         counts.recorded += record_changed_users(connection, recorder, directory, destination, &users).await?;
     }

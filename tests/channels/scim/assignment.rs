@@ -248,6 +248,36 @@ async fn a_leaver_whose_account_could_not_be_linked_is_still_disabled() {
 }
 
 #[tokio::test]
+async fn a_sync_disables_a_leaver_whose_creation_had_no_answer() {
+    let site = two_tenants().await;
+    // As if Gus had joined and left during an outage, and his deliveries had expired.
+    site.mock.put("Users", &json!({ "userName": "gus", "externalId": "id-gus", "active": true }));
+    let noted = "insert into postrider_identity.scim_creations (destination_id, subject, sent_at)
+                 select d.id, postrider.account_id('id-gus'), now() - interval '1 day'
+                   from postrider_identity.scim_destinations d";
+    site.world.database.execute(noted).await;
+
+    site.world.sync(site.destination).await;
+    site.world.deliver().await;
+    assert!(!is_active(&site, "gus"));
+}
+
+#[tokio::test]
+async fn a_failed_connection_is_no_reason_to_search_for_a_stranger() {
+    let site = Site::new(PLAIN).await;
+    call(&site, &format!("{}; put_group('acme', 'Acme')", person("gus", "gus"))).await;
+    let tried = "update postrider.deliveries
+                    set attempt = 1, history = postrider.with_attempt(
+                            history => null, attempt => 1, took => 5, outcome => 'retried', replica => '0a1b2c3d',
+                            error => 'connection', code => null)";
+    site.world.database.execute(tried).await;
+
+    site.world.assign(site.destination, &["acme"]).await;
+    site.world.deliver().await;
+    assert!(!heard(&site).contains("gus"));
+}
+
+#[tokio::test]
 async fn a_leaver_whose_disabling_fails_is_named() {
     let site = two_tenants().await;
     site.answer(|request| request.method != "GET" && request.target.contains("/Users/"), "403 Forbidden");
