@@ -3,7 +3,7 @@ import { decoded } from "./attachments.js";
 import { keyInEnvironment, SealError } from "./seal.js";
 import { run } from "./sql.js";
 /** Brackets belong to a link only in pairs, and the punctuation at its end belongs to the sentence. */
-const LINK = /https?:\/\/(?:[^\s<>"()[\]“”«»。、（）「」]|\([^\s()]*\)|\[[^\s[\]]*\])+(?<![.,:;!?*'’…])/g;
+const LINK = /https?:\/\/(?:[^\s<>"`()[\]«»\u2000-\u206f\u3000-\u303f\uff01-\uff1f]|\([^\s()]*\)|\[[^\s[\]]*\])+(?<![.,:;!?*'])/g;
 const statement = (parameter) => `
   with mail as (select id, channel, metadata, payload -> 'message' as message from postrider.deliveries
                  where channel in ('email', 'announcement') and status = 'pending' and payload #>> '{message,kind}' = 'mail'

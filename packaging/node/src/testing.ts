@@ -35,7 +35,8 @@ interface Stored extends Omit<Content, "replyTo" | "mime" | "attachments"> {
 }
 
 /** Brackets belong to a link only in pairs, and the punctuation at its end belongs to the sentence. */
-const LINK = /https?:\/\/(?:[^\s<>"()[\]“”«»。、（）「」]|\([^\s()]*\)|\[[^\s[\]]*\])+(?<![.,:;!?*'’…])/g;
+const LINK =
+  /https?:\/\/(?:[^\s<>"`()[\]«»\u2000-\u206f\u3000-\u303f\uff01-\uff1f]|\([^\s()]*\)|\[[^\s[\]]*\])+(?<![.,:;!?*'])/g;
 
 type Bodies = Record<string, string>;
 

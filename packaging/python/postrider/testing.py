@@ -20,7 +20,8 @@ __all__ = ["RecordedMail", "forget_mail", "forget_mail_async", "recorded_mail", 
 
 # Brackets belong to a link only in pairs, and the punctuation at its end belongs to the sentence.
 _LINK = re.compile(
-    r"https?://(?:[^\s<>\"()[\]“”«»。、\uff08\uff09「」]|\([^\s()]*\)|\[[^\s[\]]*\])+(?<![.,:;!?*'\u2019…])"
+    r"https?://(?:[^\s<>\"`()[\]«»\u2000-\u206f\u3000-\u303f\uff01-\uff1f]|\([^\s()]*\)|\[[^\s[\]]*\])+"
+    r"(?<![.,:;!?*'])"
 )
 # Bulk mail waits in the channel of announcements.
 _MAIL = "(channel = 'email' or channel = 'announcement' and payload #>> '{message,kind}' = 'mail')"

@@ -63,7 +63,10 @@ impl Received {
     pub fn links(&self) -> Vec<String> {
         let text = self.plain_text().unwrap_or_default();
         let html = self.html().unwrap_or_default();
-        let in_text = LinkFinder::new().kinds(&[LinkKind::Url]).links(&text).map(|link| link.as_str().to_owned());
+        // The finder would take a curly quote or the full stop of Japanese for a part of the link.
+        let words = text.split(|c: char| !c.is_ascii() && !c.is_alphanumeric());
+        let found = words.flat_map(|word| LinkFinder::new().kinds(&[LinkKind::Url]).links(word));
+        let in_text = found.map(|link| link.as_str().to_owned());
         let mut links = Vec::new();
         for link in in_text.chain(extract_hrefs(&html)) {
             if !links.contains(&link) {

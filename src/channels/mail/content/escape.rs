@@ -4,6 +4,8 @@ use handlebars::template::{Parameter, TemplateElement};
 use handlebars::{Handlebars, JsonRender, Template, handlebars_helper};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
+use super::sanitize::without_invisible;
+
 /// The helper that percent-encodes. No template can name it or a field like it, because of the space.
 const ENCODE_HELPER_NAME: &str = "query value";
 /// All but the unreserved characters (RFC 3986 2.3).
@@ -27,7 +29,7 @@ fn encode_query_value(value: &str) -> String {
 
 /// Lets `registry` render the templates that [`encode_queries`] returns.
 pub(super) fn register_encode_helper(registry: &mut Handlebars<'_>) {
-    handlebars_helper!(Encode: |value: Json| encode_query_value(&value.render()));
+    handlebars_helper!(Encode: |value: Json| encode_query_value(&without_invisible(&value.render())));
     registry.register_helper(ENCODE_HELPER_NAME, Box::new(Encode));
 }
 

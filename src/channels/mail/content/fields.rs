@@ -149,10 +149,10 @@ pub(super) fn parse_built_in_content(
     }
 }
 
-/// Removes controls, but no direction marks, from every text in the fields of an operator's template.
+/// Removes controls from every text in the fields of an operator's template.
 fn sanitize_strings(value: &mut Value) {
     match value {
-        Value::String(text) => *text = sanitize::clean_text(text),
+        Value::String(text) => *text = sanitize::clean_field(text),
         Value::Array(items) => items.iter_mut().for_each(sanitize_strings),
         Value::Object(fields) => fields.values_mut().for_each(sanitize_strings),
         _ => {}

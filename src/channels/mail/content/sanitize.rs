@@ -16,6 +16,18 @@ pub(super) fn clean_line(text: &str) -> String {
     collapse_whitespace(kept_chars(text).into_iter())
 }
 
+/// For a link or a part of one, in which a mark of direction would change the address.
+pub(super) fn without_invisible(text: &str) -> String {
+    text.replace(is_invisible, "")
+}
+
+/// Like [`clean_text`], for a template's field, which may be a link.
+pub(super) fn clean_field(text: &str) -> String {
+    let visible = without_invisible(text);
+    let is_link = visible.contains("://") && !visible.trim().contains(char::is_whitespace);
+    clean_text(if is_link { &visible } else { text })
+}
+
 fn collapse_whitespace(characters: impl Iterator<Item = char>) -> String {
     characters.map(control_to_space).collect::<String>().split_whitespace().collect::<Vec<_>>().join(" ")
 }

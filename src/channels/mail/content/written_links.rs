@@ -17,8 +17,17 @@ pub(super) fn find_links(line: &str) -> impl Iterator<Item = Range<usize>> {
     line.split_inclusive(ends_word).filter_map(move |word| {
         let start = next_start;
         next_start += word.len();
-        find_whole_link(word).map(|link| start + link.start..start + link.end)
+        let link = find_whole_link(word).filter(|_| !may_continue(word, &line[next_start..]))?;
+        Some(start + link.start..start + link.end)
     })
+}
+
+/// Whether the punctuation at the end of `word` may stand inside a file's name, as in `Q1、Q2.pdf`.
+fn may_continue(word: &str, rest: &str) -> bool {
+    let next_word = rest.split(ends_word).next().unwrap_or_default();
+    !word.ends_with(char::is_whitespace)
+        && next_word.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && !next_word.contains("://")
 }
 
 fn find_whole_link(word: &str) -> Option<Range<usize>> {
@@ -27,7 +36,9 @@ fn find_whole_link(word: &str) -> Option<Range<usize>> {
     let link = LinkFinder::new().kinds(&[LinkKind::Url]).links(&word[..end]).next()?;
 
     let is_whole = word[link.end()..].chars().all(may_follow_link);
-    (is_whole && leads_where_it_seems(link.as_str())).then(|| link.start()..link.end())
+    let has_prose =
+        link.as_str().contains(",http") || link.as_str().matches('(').count() > link.as_str().matches(')').count();
+    (is_whole && !has_prose && leads_where_it_seems(link.as_str())).then(|| link.start()..link.end())
 }
 
 fn ends_word(c: char) -> bool {
@@ -93,6 +104,7 @@ mod tests {
             assert_eq!(links(&sentence.replace("{}", url)), [url], "{sentence}");
         }
         assert_eq!(links("https://a.example/b, https://c.example!"), ["https://a.example/b", "https://c.example"]);
+        assert_eq!(links("https://a.example/b、https://c.example"), ["https://a.example/b", "https://c.example"]);
     }
 
     #[test]
@@ -100,6 +112,9 @@ mod tests {
         for line in [
             "https://a.example/?fields=a|b",
             "https://a.example/a)b",
+            "https://a.example/page(in English)",
+            "https://a.example/Q1、Q2.pdf",
+            "https://a.example/x,https://b.example/y",
             "https://a.example/wiki/L’Express",
             "https://a.example/wiki/1939–45",
             "https://a.example/newsをご覧ください",

@@ -41,11 +41,11 @@ class Content(unittest.TestCase):
 
     def test_a_link_ends_before_the_punctuation_of_its_sentence(self) -> None:
         links = ["https://a.test/confirm?token=Zq71", "https://a.test/Mill_(building)", "http://a.test/?ids[]=1"]
-        text = "".join(f"Open {link}. Or ({link}), <{link}>, “{link}”!\n" for link in links)
+        text = "".join(f"Open {link}. Or ({link}), <{link}>, “{link}”! {link}\u2069\n" for link in links)
         address = new_address()
         Recorder(self.connection, seal_key=KEY).send_mail(address, subject="Confirm", text=text)
         [mail] = recorded_mail(self.connection, KEY, to=address)
-        self.assertEqual(mail.links, [link for link in links for _ in range(4)])
+        self.assertEqual(mail.links, [link for link in links for _ in range(5)])
 
     def test_ten_megabytes_are_recorded_and_read_back_sealed_or_not(self) -> None:
         files = (

@@ -171,8 +171,8 @@ test("bytes of another realm are bytes, as under Jest", async () => {
 
 test("a link ends before the punctuation of its sentence", async () => {
   const links = ["https://a.test/confirm?token=Zq71", "https://a.test/Mill_(building)", "http://a.test/?ids[]=1"];
-  const text = links.map((link) => `Open ${link}. Or (${link}), <${link}>, “${link}”!`).join("\n");
-  const expected = links.flatMap((link) => Array(4).fill(link));
+  const text = links.map((link) => `Open ${link}. Or (${link}), <${link}>, “${link}”! ${link}\u2069`).join("\n");
+  const expected = links.flatMap((link) => Array(5).fill(link));
   assert.deepEqual((await recordedOnce({ text }))?.links, expected);
 });
 

@@ -151,6 +151,8 @@ fn a_field_in_a_link_arrives_as_it_was_passed() {
             "https://mill.example/?a=b&q=in:%C3%BC%20%26%23",
         ),
         ("/#next={{x}}", "/a%20b?c=1", "/#next=%2Fa%2520b%3Fc%3D1"),
+        ("/?code={{x}}", "\u{2066}493817\u{2069}", "/?code=493817"),
+        ("{{x}}", "https://a.example/b\u{200e}", "https://a.example/b"),
         ("/?off={{x}}", "50%", "/?off=50%25"),
         ("/?to={{x}}", "ida%2Bflour%40b.example", "/?to=ida%2Bflour%40b.example"),
         ("/{{x}}?{{x}}", "a/b=c", "/a/b=c?a/b=c"),
