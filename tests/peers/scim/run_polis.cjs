@@ -52,7 +52,7 @@ async function main() {
   }
 
   const application = express().use(express.json({ type: "application/scim+json" }));
-  application.all("/v2/:type/:id?", (request, response, next) => handle(request, response).catch(next));
+  application.all("/v2/:type{/:id}", (request, response, next) => handle(request, response).catch(next));
   serve(application, readStore);
 }
 

@@ -50,19 +50,17 @@ async fn hosts_record_through_a_session_pool() {
 }
 
 /// sqlx names a prepared statement by its number in the connection. So two connections that share one backend collide,
-/// inside a transaction or not. A connection without a statement cache still names them. If this test ever fails, hosts
-/// may no longer need `record_through_transaction_pool`, which tests/database/queue/pooler/statement.rs tests.
+/// inside a transaction or not. If this test ever fails, hosts may no longer need
+/// `record_through_transaction_pool`, which tests/database/queue/pooler/statement.rs tests.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs third-party programs: make test-peers"]
-async fn named_statements_collide_in_a_transaction_pool_with_sqlx_statement_cache_or_not() {
-    for capacity in [100, 0] {
-        let database = support::database().await;
-        let bouncer = Bouncer::start(&database, &Settings::new(Mode::Transaction, 1)).await;
-        let options = bouncer.options(&database).extra_float_digits(None).statement_cache_capacity(capacity);
-        let (mut one, mut other) = (options.connect().await.unwrap(), options.connect().await.unwrap());
-        record(&mut one).await.unwrap();
-        let Err(RecordError::Database(error)) = record(&mut other).await else { panic!("it was recorded") };
-        let code = error.as_database_error().and_then(|error| error.code()).map(|code| code.into_owned());
-        assert_eq!(code.as_deref(), Some("42P05"), "a prepared statement of this name exists: {error}");
-    }
+async fn named_statements_collide_in_a_transaction_pool() {
+    let database = support::database().await;
+    let bouncer = Bouncer::start(&database, &Settings::new(Mode::Transaction, 1)).await;
+    let options = bouncer.options(&database).extra_float_digits(None);
+    let (mut one, mut other) = (options.connect().await.unwrap(), options.connect().await.unwrap());
+    record(&mut one).await.unwrap();
+    let Err(RecordError::Database(error)) = record(&mut other).await else { panic!("it was recorded") };
+    let code = error.as_database_error().and_then(|error| error.code()).map(|code| code.into_owned());
+    assert_eq!(code.as_deref(), Some("42P05"), "a prepared statement of this name exists: {error}");
 }

@@ -40,13 +40,14 @@ const COUNTED: [&str; 5] = ["Attempt", "needs", "of", "queue", "identity"];
 
 /// The words of a line. Times, keys and counts differ from run to run or grow with the schema, so they all become `~`.
 fn words(line: &str) -> Vec<&str> {
+    let is_row = line.split(' ').next().is_some_and(|id| id.parse::<Uuid>().is_ok());
     let mut words = Vec::new();
     let all = line.split([' ', ',', ';', '"', '`', '(', ')']).map(|word| word.trim_end_matches('.'));
     for word in all.filter(|word| !word.is_empty()) {
         let is_number = word.starts_with(|c: char| c.is_ascii_digit()) && word.parse::<Uuid>().is_err();
         let is_time = is_number && (word.len() >= 8 || word.ends_with(['s', 'm', 'h', 'd']));
         // In a list, the attempts follow a time such as `for 9m` or `9m ago`.
-        let follows_time = words.ends_with(&["for", "~"]) || words.ends_with(&["~", "ago"]);
+        let follows_time = words.ends_with(&["for", "~"]) || is_row && words.ends_with(&["~", "ago"]);
         let is_count = is_number && (words.last().is_some_and(|last| COUNTED.contains(last)) || follows_time);
         let is_key = word.len() >= 43 && !word.contains(':');
         let is_replica = word.len() == 8 && word.chars().all(|c| c.is_ascii_hexdigit());
