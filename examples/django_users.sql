@@ -6,8 +6,12 @@
 -- Postrider takes the address as verified, and links accounts at a SCIM destination by it. If your users can set
 -- auth_user.email without a verification, pass the verified address from your own table instead. See docs/scim.md.
 --
--- With a schema for each tenant, run this file in each schema. Outside `public`, ids and names then begin with the schema's
--- name, as in north:42, because each must be unique in Postrider. Pass that id to calls such as erase, too.
+-- If auth_user is outside the schema `public`, ids and names begin with its schema's name, as in north:42, because tenants
+-- must not share one. Pass that id to calls such as erase, too. If you have only one schema and want plain ids, let
+-- postrider_name return its argument.
+--
+-- With a schema for each tenant, run this file in each. Before you drop one, run `truncate auth_user, auth_group cascade`
+-- in it, because `drop schema` fires no trigger and would leave its users their access.
 --
 -- A transaction may call user.save() and user.groups.add() in either order. Before user.groups.remove() or set(), save the user or
 -- lock the row with select_for_update(). Otherwise two transactions that change the same user's groups can deadlock.

@@ -107,7 +107,8 @@ const ROWS: &[StatusRow] = &[
 ];
 
 /// Whether a gateway got no usable answer from the application behind it (RFC 9110 15.6.3, 15.6.5). The request may
-/// have arrived there. Cloudflare has its own statuses for this, from 520 on.
+/// have arrived there. Cloudflare has its own statuses for this, from 520 on. With its 525, 526 and 530, no request
+/// has arrived, and less load would not help.
 pub(crate) const fn is_gateway_error(status: u16) -> bool {
     matches!(status, 502 | 520..=523) || is_gateway_timeout(status)
 }
