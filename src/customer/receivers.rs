@@ -80,7 +80,8 @@ pub(crate) async fn add<K: ManagedKind>(
     let wanted_rate = K::apply_rights(caller, transaction, None, url, &mut settings).await?;
     checks::check_can_add_endpoint(caller, transaction).await?;
     let kind = K::default();
-    let duplicate = kind.duplicate(transaction, url, &settings).await?;
+    let changed = None;
+    let duplicate = kind.duplicate(transaction, changed, url, &settings).await?;
     let (id, action) = receivers::begin_adding(&kind, transaction, url, &settings, &caller.address_policy()).await?;
     checks::mark_url_as_customer_chosen(caller, transaction, &id, None).await?;
     rate::inherit_operator_rate(caller, transaction, &id).await?;

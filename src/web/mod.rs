@@ -9,4 +9,5 @@
 
 pub mod admin;
 pub mod api;
+mod request_results;
 mod shared_reports;

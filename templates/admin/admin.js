@@ -32,6 +32,16 @@
     for (const fold of all("details", next)) fold.open = open.has(nameOf(fold)) || (fold.open && !closed.has(nameOf(fold)));
   }
 
+  // The server carries out a form with the same id only once. So a form keeps its id for as long as the page offers it.
+  function keepFormIds(part, next) {
+    const purpose = (form) => JSON.stringify([
+      form.getAttribute("action"),
+      all("[type=hidden]:not([name=form_id]), button", form).map((field) => field.value),
+    ]);
+    const ids = new Map(all("[name=form_id]", part).map((field) => [purpose(field.form), field.value]));
+    for (const field of all("[name=form_id]", next)) field.value = ids.get(purpose(field.form)) ?? field.value;
+  }
+
   // Says what an element does. The focus never passes to one that does something else, such as the button of another customer.
   function identity(element) {
     const form = element.matches("form, button") ? element.closest("form") : null;
@@ -73,6 +83,7 @@
   // Returns the obstacle if the part stays behind.
   function renewPart(part, next) {
     keepFolds(part, next);
+    keepFormIds(part, next);
     const isSame = part.innerHTML === next.innerHTML;
     const remedy = isSame ? null : obstacle(part);
     part.classList.toggle("behind", Boolean(remedy));
@@ -203,12 +214,10 @@
   document.addEventListener("visibilitychange", renew);
 })();
 
-// The page with a new secret answers a form. A reload leads to the receiver instead of sending the form again.
+// Offers to copy a new secret.
 (() => {
-  const [sheet, secret] = [document.querySelector("[data-address]"), document.querySelector(".secret")];
-  if (!sheet) return;
-  history.replaceState(null, "", sheet.dataset.address);
-  if (!navigator.clipboard) return;
+  const secret = document.querySelector(".secret");
+  if (!secret || !navigator.clipboard) return;
   const copy = document.createElement("button");
   copy.textContent = "Copy";
   copy.addEventListener("click", () => {

@@ -81,9 +81,15 @@ impl ReceiverKind for Clients {
     async fn duplicate(
         &self,
         connection: &mut PgConnection,
+        changed: Option<&Receiver>,
         _: Option<&str>,
         settings: &ClientSettings,
     ) -> Result<Option<(&'static str, &'static str)>, sqlx::Error> {
+        // A change keeps the id.
+        if changed.is_some() {
+            return Ok(None);
+        }
+
         let exists =
             sqlx::query_scalar("select exists (select from postrider_identity.oidc_clients c where c.id = $1)");
         let exists: bool = exists.bind(&settings.id).fetch_one(connection).await?;

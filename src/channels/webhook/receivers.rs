@@ -104,16 +104,28 @@ impl ReceiverKind for Endpoints {
     async fn duplicate(
         &self,
         connection: &mut PgConnection,
+        changed: Option<&Receiver>,
         url: Option<&str>,
         settings: &EndpointSettings,
     ) -> Result<Option<(&'static str, &'static str)>, sqlx::Error> {
-        let Some(url) = url.and_then(|url| url::Url::parse(url).ok()) else { return Ok(None) };
+        // A script may have added twins on purpose, and their other settings must stay open to change.
+        if url.is_none() && settings.customer.is_none() && settings.event_types.is_none() {
+            return Ok(None);
+        }
+
+        let url = url.and_then(|url| url::Url::parse(url).ok()).map(String::from);
         let exists = sqlx::query_scalar(
-            "select exists (select from postrider.webhook_endpoints e
-                             where e.owner = $1 and e.url = $2 and e.event_types = coalesce($3, '{*}'))",
+            "select exists (
+                 select
+                   from (select coalesce($1, old.owner), coalesce($2, old.url), coalesce($3, old.event_types, '{*}')
+                           from (select) as one_row
+                           left join postrider.webhook_endpoints old on old.id = $4::text::uuid) as new (owner, url, event_types)
+                   join postrider.webhook_endpoints e on e.owner = new.owner and e.url = new.url
+                  where e.event_types @> new.event_types and e.event_types <@ new.event_types
+                    and e.id is distinct from $4::text::uuid)",
         );
-        let exists = exists.bind(&settings.customer).bind(url.as_str()).bind(&settings.event_types);
-        let exists: bool = exists.fetch_one(connection).await?;
+        let exists = exists.bind(&settings.customer).bind(url).bind(&settings.event_types);
+        let exists: bool = exists.bind(changed.map(|receiver| &receiver.id)).fetch_one(connection).await?;
         let why = "the customer already has an endpoint with this URL and these event types, so each message would arrive twice";
         Ok(exists.then_some(("url", why)))
     }

@@ -18,7 +18,7 @@ use crate::status::search::{PlanRequest, RetryRisk};
 const TYPED_CONFIRMATION_THRESHOLD: usize = 100;
 /// Leaves a request the time to store the plan.
 const PLANNING_TIME_BUDGET: Duration = Duration::from_secs(10);
-/// An operation that ends within this time is answered with its result instead of its progress.
+/// An operation that ends within this time leads to its result instead of its progress.
 const INLINE_RESULT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The selected deliveries, or all that match the filter.
@@ -127,11 +127,13 @@ async fn start_operation(request: &ActionRequest) -> Result<Response, PageError>
     retry_on_lock_timeout(|| async { Ok(StoredPlan::confirm(&mut *context.connection().await?, id, by).await?) })
         .await?;
     let running = admin.operations.spawn(permit, admin.pool.clone(), id, by.clone());
-    let Ok(Ok(error)) = tokio::time::timeout(INLINE_RESULT_TIMEOUT, running).await else {
-        return Ok(context.redirect(Ok(format!("/operations/{id}"))));
+    let Ok(Ok(Some(error))) = tokio::time::timeout(INLINE_RESULT_TIMEOUT, running).await else {
+        return Ok(request.finish(Ok(format!("/operations/{id}"))));
     };
+
+    // An interrupted plan has no result yet, so a repeat of the form continues it.
     let plan = find_plan(context, &id.to_string()).await?;
-    Ok(context.respond("operation", "Operation", Ok(build_progress_page(context, &plan, error.as_ref()))))
+    Ok(context.respond("operation", "Operation", Ok(build_progress_page(context, &plan, Some(&error)))))
 }
 
 async fn find_plan(context: &RequestContext, id: &str) -> Result<StoredPlan, PageError> {
@@ -153,7 +155,7 @@ pub(super) async fn handle_stop(Path(id): Path<String>, request: ActionRequest) 
         StoredPlan::stop(&mut *request.context.connection().await?, id).await?;
         Ok(format!("/operations/{id}"))
     };
-    request.context.redirect(retry_on_lock_timeout(stop).await)
+    request.finish(retry_on_lock_timeout(stop).await)
 }
 
 /// `error` has just interrupted the plan.

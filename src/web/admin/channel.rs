@@ -172,8 +172,12 @@ fn flash_message(code: &str) -> Option<&'static str> {
         "none_due" => Some("Nothing was changed: no delivery waits for a retry."),
         "due_but_held" => Some("Due now, but nothing is sent until the hold ends."),
         "added" => Some("Added. It gets the events that are recorded from now on."),
-        "added_without_secret" => Some(
-            "Added. This page lacks the webhook key, so it cannot show the secret. Read it on the command line or through the API.",
+        "saved_without_key" => Some(
+            "Saved. This page lacks the webhook key, so it cannot show the secret. Read it on the command line or through the API.",
+        ),
+        "saved_without_secret" => Some("Saved, but the secret could not be read. `postrider webhooks secret` prints it."),
+        "secret_not_repeated" => Some(
+            "This form was carried out before, and its secret is no longer shown. `postrider webhooks secret` prints the current one.",
         ),
         "saved" => Some("Saved."),
         "redirected" => Some("Saved. Pending deliveries go to the new URL now, and failed ones when you retry them."),
@@ -185,7 +189,7 @@ fn flash_message(code: &str) -> Option<&'static str> {
 /// Sends now what waits for a retry, sends a test message, or holds or releases the channel or the receiver.
 pub(super) async fn handle_action(Path(name): Path<String>, request: ActionRequest) -> Response {
     let next = retry_on_lock_timeout(|| perform_action(&request, &name)).await;
-    request.context.redirect(next)
+    request.finish(next)
 }
 
 /// Returns the path of the page that shows the result.

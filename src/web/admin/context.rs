@@ -25,6 +25,7 @@ const CSRF_COOKIE: &str = "postrider_admin_token";
 const SHOW_ADDRESSES_PARAMS: [(&str, &str); 1] = [("addresses", "shown")];
 
 /// A request with its visitor and the path that the page is mounted at.
+#[derive(Clone)]
 pub(super) struct RequestContext {
     pub(super) admin: Admin,
     pub(super) visitor: Visitor,
@@ -40,6 +41,7 @@ pub(super) struct RequestContext {
 }
 
 /// A form that came from the page itself, sent by a visitor who can change things.
+#[derive(Clone)]
 pub(super) struct ActionRequest {
     pub(super) context: RequestContext,
     pub(super) form: FormFields,
@@ -52,7 +54,7 @@ impl FromRequestParts<Admin> for RequestContext {
         let nested: Result<NestedPath, _> = NestedPath::from_request_parts(parts, admin).await;
         let base = nested.map(|path| path.as_str().trim_end_matches('/').to_owned()).unwrap_or_default();
         let Some(visitor) = admin.0.authenticate(parts) else {
-            return Err(super::problem::unauthenticated_page(admin, &base));
+            return Err(super::problem::unauthenticated_page(admin, &base, &parts.method));
         };
         let known = cookie(&parts.headers, CSRF_COOKIE).filter(|token| token.len() == 32);
         let is_new_token = known.is_none();
@@ -71,10 +73,18 @@ impl FromRequestParts<Admin> for RequestContext {
     }
 }
 
-impl FromRequest<Admin> for ActionRequest {
-    type Rejection = Response;
+impl FromRequestParts<Admin> for ActionRequest {
+    type Rejection = StatusCode;
 
-    async fn from_request(request: Request, admin: &Admin) -> Result<Self, Response> {
+    /// Takes the request that [`carry_out_once`](super::once::carry_out_once) has read.
+    async fn from_request_parts(parts: &mut Parts, _: &Admin) -> Result<Self, StatusCode> {
+        parts.extensions.remove().ok_or(StatusCode::METHOD_NOT_ALLOWED)
+    }
+}
+
+impl ActionRequest {
+    /// Reads the form, or returns the response that refuses it.
+    pub(super) async fn read(request: Request, admin: &Admin) -> Result<Self, Response> {
         let (mut parts, body) = request.into_parts();
         let context = RequestContext::from_request_parts(&mut parts, admin).await?;
         if !context.can_write() {
@@ -88,9 +98,7 @@ impl FromRequest<Admin> for ActionRequest {
         }
         Ok(Self { context, form })
     }
-}
 
-impl ActionRequest {
     pub(super) fn operator(&self) -> &Operator {
         &self.context.visitor.operator
     }

@@ -238,7 +238,7 @@ fn attempt_view(attempt: &Attempt, channel: &str, meanings: &HashMap<String, Str
 /// Sends the delivery now or again, retries or cancels it, or holds or releases its owner.
 pub(super) async fn handle_action(Path((id, action)): Path<(String, String)>, request: ActionRequest) -> Response {
     let done = retry_on_lock_timeout(|| perform_action(&request, &id, &action)).await;
-    request.context.redirect(done.map(|(id, done)| format!("/deliveries/{id}?done={done}")))
+    request.finish(done.map(|(id, done)| format!("/deliveries/{id}?done={done}")))
 }
 
 /// Returns the delivery that shows the result, and the code of its flash message.

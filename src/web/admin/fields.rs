@@ -32,7 +32,7 @@ pub(super) const FILTER_NAMES: [&str; 19] = [
 ];
 
 /// Names and values in their order. An empty value counts as missing.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, Serialize)]
 pub(super) struct FormFields(Vec<(String, String)>);
 
 /// One field, for a hidden input.

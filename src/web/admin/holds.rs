@@ -109,7 +109,7 @@ pub(super) fn can_stop_mail(context: &RequestContext, channels: &[String]) -> bo
 
 pub(super) async fn handle_action(request: ActionRequest) -> Response {
     let done = retry_on_lock_timeout(|| perform_action(&request)).await;
-    request.context.redirect(done.map(|done| format!("/holds?done={done}")))
+    request.finish(done.map(|done| format!("/holds?done={done}")))
 }
 
 async fn perform_action(request: &ActionRequest) -> Result<&'static str, PageError> {

@@ -52,6 +52,7 @@ mod login_throttle;
 mod mask;
 mod middleware;
 mod names;
+mod once;
 mod operations;
 mod overview;
 mod problem;
@@ -294,7 +295,8 @@ impl AdminInner {
     }
 }
 
-/// Returns the page's router for the host to nest. Every change is a POST with a token from the page itself.
+/// Returns the page's router for the host to nest. Every change is a POST with a token from the page itself. A
+/// form that a browser sends twice is carried out once.
 pub fn router(admin: Admin) -> Router {
     let pages = page_routes(admin.clone());
     match admin.0.login.clone() {
@@ -320,6 +322,7 @@ fn page_routes(admin: Admin) -> Router {
         .route("/replicas", get(replicas::show))
         .route("/history", get(history::show))
         .route("/assets/{name}", get(view::serve_asset))
+        .route_layer(from_fn_with_state(admin.clone(), once::carry_out_once))
         .fallback(problem::not_found_page)
         .layer(from_fn_with_state(admin.clone(), middleware::enforce_timeout))
         .layer(from_fn(middleware::add_security_headers))

@@ -1,18 +1,21 @@
 //! The pages for requests that fail. Each one names the problem and the remedy.
 
 use axum::extract::{NestedPath, Request, State};
-use axum::http::StatusCode;
+use axum::http::{Method, StatusCode};
 use axum::response::Response;
 use postrider_actors::DeliveryId;
 use serde_json::json;
 
 use super::Admin;
 use super::context::RequestContext;
+use super::once::MayHaveChanged;
 use super::view::render;
 use crate::model::sqlstate::is_lock_timeout;
 use crate::queue::{OperateError, was_cut_off};
 use crate::receivers::ReceiverError;
 use crate::receivers::third_party::LockRetries;
+
+const CHECK_FIRST_ADVICE: &str = "The action may have been carried out all the same. Check before you repeat it.";
 
 /// The reason that a request failed. The page says nothing about a database error except that there was one.
 #[derive(Debug)]
@@ -51,6 +54,8 @@ pub(super) enum PageError {
     Refused(String),
     /// A receiver was saved, and its test failed for this reason.
     NotTested(String),
+    /// The request, or an earlier one with the same form, has ended without a result.
+    ResultUnknown,
     /// The typed number is not the number of deliveries.
     NotConfirmed,
     /// The maximum number of operations is running.
@@ -128,7 +133,7 @@ pub(super) fn describe_receiver_error(error: &ReceiverError) -> String {
 impl PageError {
     pub(super) const fn status(&self) -> StatusCode {
         match self {
-            Self::Database(_) | Self::TooMuch | Self::Busy | Self::Locked | Self::CutOff | Self::ReadOnly => {
+            Self::Database(_) | Self::TooMuch | Self::Busy | Self::Locked | Self::CutOff | Self::ReadOnly | Self::ResultUnknown => {
                 StatusCode::SERVICE_UNAVAILABLE
             }
             Self::MalformedField(_)
@@ -152,6 +157,14 @@ impl PageError {
     pub(super) fn summary(&self) -> String {
         let (message, advice) = self.message_and_advice();
         if let Self::Refused(why) = self { why.clone() } else { format!("{message}. {}", advice.trim_end_matches('.')) }
+    }
+
+    /// Marks the page of this problem if the connection to the database broke, because a commit may have arrived.
+    pub(super) fn mark_response(&self, mut response: Response) -> Response {
+        if matches!(self, Self::Database(_)) {
+            response.extensions_mut().insert(MayHaveChanged);
+        }
+        response
     }
 
     pub(super) fn log(&self) {
@@ -228,6 +241,7 @@ impl PageError {
                 );
             }
             Self::Refused(why) => return (format!("Nothing was done: {why}"), "Go back and correct it."),
+            Self::ResultUnknown => ("The result of this form is unknown", CHECK_FIRST_ADVICE),
             Self::NotConfirmed => (
                 "Nothing was changed: the typed number is wrong",
                 "Go back and type the number of deliveries, without commas.",
@@ -250,21 +264,21 @@ impl RequestContext {
     pub(super) fn error_page(&self, error: &PageError) -> Response {
         error.log();
         let (message, advice) = error.message_and_advice();
-        self.render(error.status(), "problem", &message, &json!({ "advice": advice }))
+        error.mark_response(self.render(error.status(), "problem", &message, &json!({ "advice": advice })))
     }
 }
 
 /// Answers a visitor that the host does not know.
-pub(super) fn unauthenticated_page(admin: &Admin, base: &str) -> Response {
+pub(super) fn unauthenticated_page(admin: &Admin, base: &str, method: &Method) -> Response {
     let advice =
         "Sign in to the service that this page belongs to, with an account that may see it. Then reload the page.";
     let page = json!({ "advice": advice });
-    render(admin, (base, None), StatusCode::FORBIDDEN, "problem", "You are not signed in", &page)
+    let title = if method == Method::POST { "Nothing was saved: you are not signed in" } else { "You are not signed in" };
+    render(admin, (base, None), StatusCode::FORBIDDEN, "problem", title, &page)
 }
 
 pub(super) fn timeout_page(admin: &Admin, base: &str) -> Response {
-    let advice = "The action may have been carried out all the same. Check before you repeat it.";
-    let page = json!({ "advice": advice });
+    let page = json!({ "advice": CHECK_FIRST_ADVICE });
     render(admin, (base, None), StatusCode::SERVICE_UNAVAILABLE, "problem", "No answer in time", &page)
 }
 

@@ -8,6 +8,7 @@ use chrono::{DateTime, SecondsFormat, Utc};
 use handlebars::{Context, Handlebars, Helper, HelperResult, Output, RenderContext, TemplateError, html_escape};
 use serde::Serialize;
 use serde_json::{Value, json};
+use uuid::Uuid;
 
 use super::Admin;
 use super::context::RequestContext;
@@ -112,6 +113,7 @@ pub(super) fn render(
         "version": env!("CARGO_PKG_VERSION"),
         "visitor": visitor,
         "token": context.map_or("", |context| &context.csrf_token),
+        "form_id": Uuid::new_v4(),
         "remark": admin.0.remark,
         "log_out": admin.0.has_logout && context.is_some(),
         "addresses": context.is_some_and(RequestContext::shows_addresses),

@@ -9,6 +9,7 @@ use axum::http::request::Parts;
 use sqlx::PgConnection;
 
 use super::problem::ApiError;
+use crate::web::request_results;
 
 pub(super) const HEADER: &str = "Idempotency-Key";
 pub(super) const MAX_KEY_BYTES: usize = 255;
@@ -51,25 +52,9 @@ impl IdempotencyKey {
         Ok(Some(result).filter(|result| !result.is_empty()))
     }
 
-    /// Stores the result, which must not be empty or secret, and deletes some keys that are older than a day.
+    /// Stores the result, which must not be empty or secret.
     pub(super) async fn store_result(&self, transaction: &mut PgConnection, result: &str) -> Result<(), sqlx::Error> {
         let Some((key, _)) = &self.0 else { return Ok(()) };
-        sqlx::query(
-            "with expired as (
-                 delete from postrider.api_requests
-                  where key_digest = any (array(
-                        select o.key_digest
-                          from postrider.api_requests o
-                         where o.created_at < pg_catalog.statement_timestamp() - interval '1 day'
-                         order by o.created_at
-                         limit 100
-                           for update skip locked)))
-             update postrider.api_requests set result = $2 where key_digest = $1",
-        )
-        .bind(key.as_ref())
-        .bind(result)
-        .execute(transaction)
-        .await
-        .map(drop)
+        request_results::store_result(transaction, key.as_ref(), result).await
     }
 }

@@ -241,7 +241,8 @@ async fn add_receiver<F: ReceiverFlags>(
     let policy = networks.policy();
     let (id, duplicate) = connection
         .run_with_retry(async |connection| {
-            let duplicate = kind.duplicate(connection, url, &settings).await?;
+            let changed = None;
+            let duplicate = kind.duplicate(connection, changed, url, &settings).await?;
             let added = receivers::add(kind, connection, url, &settings, &policy, &by).await;
             added.map(|id| (id, duplicate))
         })

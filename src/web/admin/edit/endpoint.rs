@@ -1,17 +1,17 @@
 //! The form of a webhook endpoint. It never shows a stored header's value or a secret.
 
 use async_trait::async_trait;
-use axum::response::Response;
 use sqlx::PgConnection;
 
 use super::form::{Input, SubmittedForm, ValidationError};
-use super::{EditableReceiver, secret};
+use super::EditableReceiver;
+use super::secret::NewSecret;
 use crate::channels::webhook::{
     EndpointDetails, EndpointSettings, Endpoints, HeaderChanges, check_endpoint, endpoint_page,
 };
 use crate::receivers::{Receiver, ReceiverError};
 use crate::web::admin::Admin;
-use crate::web::admin::context::RequestContext;
+use crate::web::admin::once::FormResult;
 use crate::web::admin::problem::describe_receiver_error;
 
 #[async_trait]
@@ -89,8 +89,8 @@ impl EditableReceiver for Endpoints {
         Ok(endpoint_page(connection, None, Some(&receiver.id), None, 1).await?.pop())
     }
 
-    async fn added_response(context: &RequestContext, receiver: &Receiver) -> Response {
-        secret::show_for_new_endpoint(context, receiver).await
+    fn added_result(receiver: &Receiver) -> FormResult {
+        FormResult::Secret(NewSecret::of_new_endpoint(receiver))
     }
 }
 

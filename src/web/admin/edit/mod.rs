@@ -8,13 +8,13 @@ mod client;
 mod destination;
 mod endpoint;
 mod form;
-mod secret;
+pub(super) mod secret;
 mod stream;
 
 use async_trait::async_trait;
 use axum::Router;
 use axum::http::StatusCode;
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use postrider_actors::Reason;
 use serde_json::{Value, json};
@@ -24,6 +24,7 @@ use self::form::{Input, SubmittedForm, ValidationError};
 use super::Admin;
 use super::context::{ActionRequest, RequestContext};
 use super::fields::FormFields;
+use super::once::FormResult;
 use super::problem::{PageError, describe_receiver_error, retry_on_lock_timeout};
 use super::receiver::page_path;
 use super::test_message;
@@ -51,7 +52,7 @@ pub(super) fn routes() -> Router<Admin> {
         .merge(routes_for::<Clients>())
         .merge(routes_for::<Streams>())
         .merge(routes_for::<Destinations>());
-    all.route("/receivers/endpoint/rotate", post(secret::handle_rotate))
+    all.route("/receivers/endpoint/rotate", get(secret::leave_page).post(secret::handle_rotate))
 }
 
 /// A kind of receiver that has a form.
@@ -72,8 +73,8 @@ trait EditableReceiver: ReceiverKind<Settings: Send> + Default + 'static {
         Ok(all.into_iter().find(|(id, _)| *id == receiver.id).map(|(_, details)| details))
     }
 
-    async fn added_response(context: &RequestContext, receiver: &Receiver) -> Response {
-        context.redirect(Ok(page_path(receiver, &[("done", "added")])))
+    fn added_result(receiver: &Receiver) -> FormResult {
+        FormResult::Page(page_path(receiver, &[("done", "added")]))
     }
 }
 
@@ -96,7 +97,8 @@ impl<E: Into<ReceiverError>> From<E> for SaveError {
 }
 
 impl SaveError {
-    fn into_status_and_error(self) -> (StatusCode, ValidationError) {
+    /// The text for the form, and the database's problem if that is the cause.
+    fn describe(self) -> (ValidationError, Option<PageError>) {
         let invalid = match self {
             Self::Validation(invalid) => invalid,
             Self::Receiver(ReceiverError::Missing(input)) => ValidationError::missing(input),
@@ -108,11 +110,11 @@ impl SaveError {
             Self::Receiver(ReceiverError::Database(error)) => {
                 let problem = PageError::from(error);
                 problem.log();
-                return (problem.status(), ValidationError::new(problem.summary()));
+                return (ValidationError::new(problem.summary()), Some(problem));
             }
             Self::Receiver(error) => ValidationError::new(describe_receiver_error(&error)),
         };
-        (StatusCode::UNPROCESSABLE_ENTITY, invalid)
+        (invalid, None)
     }
 }
 
@@ -198,15 +200,19 @@ async fn handle_save<K: EditableReceiver>(request: ActionRequest) -> Response {
             Err(SaveError::Receiver(ReceiverError::Database(error)))
                 if is_lock_or_idle_timeout(&error) && retries.wait().await => {}
             Err(error) => {
-                let (status, invalid) = error.into_status_and_error();
+                let (invalid, problem) = error.describe();
                 let (title, page) = form.build_page::<K>(Some(&submitted), Some(&invalid));
-                return context.render(status, "edit", &title, &page);
+                let render = |status| context.render(status, "edit", &title, &page);
+                return match problem {
+                    Some(problem) => problem.mark_response(render(problem.status())),
+                    None => render(StatusCode::UNPROCESSABLE_ENTITY),
+                };
             }
         }
     };
 
     if submitted.is_new {
-        return K::added_response(context, &receiver).await;
+        return K::added_result(&receiver).into_response();
     }
     let done = changed.map_or("unchanged", |changed| if changed.redirected > 0 { "redirected" } else { "saved" });
 
@@ -214,13 +220,13 @@ async fn handle_save<K: EditableReceiver>(request: ActionRequest) -> Response {
     if request.form.get("act") == Some("test") {
         match test_message::send(&request, &K::default(), &receiver).await {
             Ok(delivery) => test_delivery_id = Some(delivery.to_string()),
-            Err(problem) => return context.error_page(&PageError::NotTested(problem.summary())),
+            Err(problem) => return FormResult::NotTested(problem.summary()).into_response(),
         }
     }
 
     let fields: Vec<_> =
         [("done", done)].into_iter().chain(test_delivery_id.as_deref().map(|id| ("tested", id))).collect();
-    context.redirect(Ok(page_path(&receiver, &fields)))
+    request.finish(Ok(page_path(&receiver, &fields)))
 }
 
 /// Adds or changes the receiver in one transaction, and returns it as it is afterwards. The `Changed` is `None` if
@@ -242,13 +248,12 @@ async fn save_receiver<K: EditableReceiver>(
 
     let mut connection = admin.0.pool.acquire().await?;
     let mut transaction = connection.begin_with(BEGIN_SQL).await?;
+    if let Some((input, why)) = kind.duplicate(&mut transaction, form.receiver.as_ref(), url.as_deref(), &settings).await? {
+        return Err(ValidationError::for_input(input, why).into());
+    }
+
     let (id, changed) = match &form.receiver {
-        None => {
-            if let Some((input, why)) = kind.duplicate(&mut transaction, url.as_deref(), &settings).await? {
-                return Err(ValidationError::for_input(input, why).into());
-            }
-            (receivers::add(&kind, &mut transaction, url.as_deref(), &settings, &admin.0.policy, by).await?, None)
-        }
+        None => (receivers::add(&kind, &mut transaction, url.as_deref(), &settings, &admin.0.policy, by).await?, None),
         Some(receiver) if form.inputs.iter().all(|input| !input.is_changed(submitted)) => {
             return Ok((receiver.clone(), None));
         }
@@ -280,7 +285,7 @@ async fn redirect_backlog<K: EditableReceiver>(request: ActionRequest) -> Respon
         transaction.commit().await?;
         Ok(page_path(&receiver, &[("done", if changed.redirected > 0 { "redirected" } else { "saved" })]))
     };
-    request.context.redirect(retry_on_lock_timeout(redirect).await)
+    request.finish(retry_on_lock_timeout(redirect).await)
 }
 
 async fn remove_receiver<K: EditableReceiver>(request: ActionRequest) -> Response {
@@ -294,5 +299,5 @@ async fn remove_receiver<K: EditableReceiver>(request: ActionRequest) -> Respons
         transaction.commit().await?;
         Ok("/receivers?done=removed".to_owned())
     };
-    request.context.redirect(retry_on_lock_timeout(remove).await)
+    request.finish(retry_on_lock_timeout(remove).await)
 }
