@@ -12,6 +12,7 @@ use super::announcements::InProgress;
 use super::chart::{TimeRange, build_chart_with_latency};
 use super::context::{ActionRequest, RequestContext};
 use super::fields::build_query;
+use super::flash::{self, HoldState};
 use super::incidents::incidents_view;
 use super::problem::{PageError, retry_on_lock_timeout};
 use super::rows::{DiagnosedDelivery, build_delivery_rows};
@@ -116,6 +117,9 @@ async fn build_page(context: &RequestContext, name: &str) -> Result<Value, PageE
     let all_deliveries_query = build_query(&context.query.only(&["owner", "addresses"]), &[("channel", name)]);
     let test_target = testable_receivers(name, owner).map(|_| if owner.is_some() { "receiver" } else { "address" });
     let toggle_masking_query = build_query(&context.query.only(&["owner", "range"]), context.toggled_masking_params());
+    let hold_state = HoldState::new(context, Some(name), owner.is_some() && report.is_held);
+    let done = context.query.get("done").and_then(|code| flash::on_channel_page(code, hold_state));
+
     Ok(json!({
         "announcements": report.announcements.cards(context, now),
         "channel": name,
@@ -133,7 +137,7 @@ async fn build_page(context: &RequestContext, name: &str) -> Result<Value, PageE
         "all": all_deliveries_query,
         "tests": test_target,
         "toggled": toggle_masking_query,
-        "done": context.query.get("done").and_then(flash_message),
+        "done": done,
     }))
 }
 
@@ -166,26 +170,6 @@ fn testable_receivers(channel: &str, owner: Option<&str>) -> Option<&'static dyn
     })
 }
 
-fn flash_message(code: &str) -> Option<&'static str> {
-    match code {
-        "send" => Some("Due now. The next free senders take them."),
-        "none_due" => Some("Nothing was changed: no delivery waits for a retry."),
-        "due_but_held" => Some("Due now, but nothing is sent until the hold ends."),
-        "added" => Some("Added. It gets the events that are recorded from now on."),
-        "saved_without_key" => Some(
-            "Saved. This page lacks the webhook key, so it cannot show the secret. Read it on the command line or through the API.",
-        ),
-        "saved_without_secret" => Some("Saved, but the secret could not be read. `postrider webhooks secret` prints it."),
-        "secret_not_repeated" => Some(
-            "This form was carried out before, and its secret is no longer shown. `postrider webhooks secret` prints the current one.",
-        ),
-        "saved" => Some("Saved."),
-        "redirected" => Some("Saved. Pending deliveries go to the new URL now, and failed ones when you retry them."),
-        "unchanged" => Some("Nothing was changed."),
-        _ => holds::flash_message(code),
-    }
-}
-
 /// Sends now what waits for a retry, sends a test message, or holds or releases the channel or the receiver.
 pub(super) async fn handle_action(Path(name): Path<String>, request: ActionRequest) -> Response {
     let next = retry_on_lock_timeout(|| perform_action(&request, &name)).await;
@@ -216,13 +200,7 @@ async fn perform_action(request: &ActionRequest, name: &str) -> Result<String, P
             let waiting = Waiting::Retries(request.form.parse_filter()?.error);
             let causes = request.form.get("cause");
             let made_due = make_due_by_cause(&mut connection, &channel, owner, waiting, causes, by).await?;
-            let is_held = queue::is_held(&mut connection, &channel, None).await?
-                || queue::is_held(&mut connection, &channel, owner).await?;
-            match made_due {
-                0 => "none_due",
-                _ if is_held => "due_but_held",
-                _ => "send",
-            }
+            if made_due == 0 { "none_due" } else { "send" }
         }
         (Some("hold"), _) => holds::hold(request, &mut connection, &channel, owner).await?,
         (Some("release"), _) => holds::release(request, &mut connection, &channel, owner).await?,

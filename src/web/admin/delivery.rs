@@ -12,6 +12,7 @@ use uuid::Uuid;
 
 use super::context::{ActionRequest, RequestContext};
 use super::fields::build_query;
+use super::flash::{self, DeliveryStage, HoldState};
 use super::holds;
 use super::json::pretty_print;
 use super::problem::{PageError, retry_on_lock_timeout};
@@ -23,7 +24,7 @@ use crate::model::diagnosis::{AttemptError, Remedy};
 use crate::model::names;
 use crate::queue::inspect::explain::{Explanation, ExplanationLine, read_explanation};
 use crate::queue::inspect::snapshot::begin_snapshot;
-use crate::queue::{self, Attempt};
+use crate::queue::{self, Attempt, DeliveryRow};
 use crate::status::delivery::DeliveryDetails;
 use crate::status::search::selection::retry_warning;
 
@@ -91,6 +92,10 @@ async fn build_page(context: &RequestContext, id: &str) -> Result<Value, PageErr
     let is_announcement = row.channel == names::ANNOUNCEMENT && payload.value["announcement"].is_string();
     let announcement_id = row.subject.as_deref().and_then(|id| Uuid::try_parse(id).ok()).filter(|_| is_announcement);
 
+    let hold_state = HoldState::new(context, Some(&row.channel), is_receiver_held);
+    let stage = stage_of(row, is_held, now);
+    let done = context.query.get("done").and_then(|code| flash::on_delivery_page(code, stage, hold_state));
+
     Ok(json!({
         "row": row_views[0],
         "payload": pretty_print(&payload.text, |text| context.mask(text)),
@@ -111,7 +116,7 @@ async fn build_page(context: &RequestContext, id: &str) -> Result<Value, PageErr
         "sealed": payload.withheld == Some(Withheld::Sealed),
         "held": is_receiver_held,
         "announcement": announcement_id,
-        "done": context.query.get("done").and_then(|code| flash_message(code, is_held)),
+        "done": done,
     }))
 }
 
@@ -129,15 +134,13 @@ const fn withheld_message(reason: Withheld) -> &'static str {
     }
 }
 
-/// Returns the message for a completed action, or `None` if the code names none.
-fn flash_message(code: &str, is_held: bool) -> Option<&'static str> {
-    match code {
-        "retry" | "send" | "again" if is_held => Some("Due now, but it is not sent until the hold ends."),
-        "retry" | "send" => Some("Due now. The next free sender takes it."),
-        "unchanged" => Some("Nothing was changed: it is due already, or it waits for its ordering key."),
-        "again" => Some("This is the copy. The next free sender takes it."),
-        "cancel" => Some("Cancelled."),
-        _ => holds::flash_message(code),
+fn stage_of(row: &DeliveryRow, is_held: bool, now: DateTime<Utc>) -> DeliveryStage {
+    match row.status.parse() {
+        Ok(Status::Pending) if is_held => DeliveryStage::Held,
+        Ok(Status::Pending) if row.due_at.is_some_and(|due| due <= now) => DeliveryStage::Due,
+        Ok(Status::Pending) => DeliveryStage::Waiting,
+        Ok(Status::Cancelled) => DeliveryStage::Cancelled,
+        _ => DeliveryStage::Ended,
     }
 }
 

@@ -7,6 +7,8 @@ use serde_json::{Value, json};
 use sqlx::PgConnection;
 
 use super::context::{ActionRequest, RequestContext};
+use super::fields::build_query;
+use super::flash::{self, HoldState};
 use super::names::ReceiverNames;
 use super::problem::{PageError, retry_on_lock_timeout};
 use super::receiver::kind_for_channel;
@@ -38,39 +40,18 @@ async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
         "owners": owners.iter().map(|hold| hold_view(context, hold, &names, now)).collect::<Value>(),
         "cut": owners.len() == MAX_LISTED_HOLDS as usize,
         "channels": channels,
-        "done": context.query.get("done").and_then(flash_message),
+        "done": read_flash(context, &mut connection).await?,
     }))
 }
 
-/// The message for a result of [`hold`] or [`release`], on any page.
-pub(super) fn flash_message(code: &str) -> Option<&'static str> {
-    match code {
-        "held" => Some("The hold has begun. Deliveries that are being sent may still arrive."),
-        "held_unknown" => Some(
-            "Nothing was stopped, because nothing is stored for this name. Check its spelling. Later deliveries to it are held.",
-        ),
-        "held_mail" => Some("All mail is stopped. Mail that is being sent may still arrive."),
-        "held_mail_already" => Some("Nothing was changed: all mail was already held."),
-        "released_mail" => Some("Mail is sent again, oldest first. Holds of single people stay."),
-        "mail_not_held" => Some("Nothing was changed: no channel of mail was held."),
-        "released_channel" => {
-            Some("Channel released. Its deliveries are sent again, oldest first. Other holds in the channel stay.")
-        }
-        "restored" => Some("The channel is still held, because this database was restored or copied."),
-        "held_channel" => Some("Channel held. Deliveries that are being sent may still arrive."),
-        "held_channel_already" => Some("Nothing was changed: the channel was already held."),
-        "channel_not_held" => Some("Nothing was changed: the channel was not held."),
-        "channel_still_held" => {
-            Some("There is no separate hold now, but nothing is sent while the whole channel is held.")
-        }
-        "held_already" => Some("Nothing was changed: the hold had already begun."),
-        "released" => Some("The hold has ended. Waiting deliveries are sent, oldest first."),
-        "still_held" => {
-            Some("This hold has ended, but deliveries still wait: the customer is held, or has paused the endpoint.")
-        }
-        "not_held" => Some("Nothing was changed: there was no such hold."),
-        _ => None,
-    }
+/// The message for the action that the query names, if it is still true.
+async fn read_flash(context: &RequestContext, connection: &mut PgConnection) -> Result<Option<&'static str>, PageError> {
+    let Some(code) = context.query.get("done") else { return Ok(None) };
+    let is_owner_held = match (context.query.parse_value("channel")?, context.query.get("owner")) {
+        (Some(channel), Some(owner)) => queue::is_held(connection, &channel, Some(owner)).await?,
+        _ => false,
+    };
+    Ok(flash::after_hold(code, HoldState::new(context, context.query.get("channel"), is_owner_held)))
 }
 
 fn hold_view(context: &RequestContext, hold: &Hold, names: &ReceiverNames, now: DateTime<Utc>) -> Value {
@@ -108,30 +89,40 @@ pub(super) fn can_stop_mail(context: &RequestContext, channels: &[String]) -> bo
 }
 
 pub(super) async fn handle_action(request: ActionRequest) -> Response {
-    let done = retry_on_lock_timeout(|| perform_action(&request)).await;
-    request.finish(done.map(|done| format!("/holds?done={done}")))
+    request.finish(retry_on_lock_timeout(|| perform_action(&request)).await)
 }
 
-async fn perform_action(request: &ActionRequest) -> Result<&'static str, PageError> {
+/// The path of the page that confirms an action. It names the hold, so that the page can tell whether it still exists.
+fn result_path(done: &str, channel: &ChannelName, owner: Option<&str>) -> String {
+    let fields = [("done", done), ("channel", channel.as_str())].into_iter().chain(owner.map(|owner| ("owner", owner)));
+    format!("/holds?{}", build_query(&[], &Vec::from_iter(fields)))
+}
+
+/// Returns the path of the page that shows the result.
+async fn perform_action(request: &ActionRequest) -> Result<String, PageError> {
     let mut connection = request.context.connection().await?;
     let by = request.operator();
     let action = request.form.get("act").unwrap_or_default();
     if action == "hold-mail" {
         let held = holds::hold_all_mail(&mut connection, by).await?;
-        return Ok(if held.is_empty() { "held_mail_already" } else { "held_mail" });
+        let done = if held.is_empty() { "held_mail_already" } else { "held_mail" };
+        return Ok(format!("/holds?done={done}"));
     }
     if action == "release-mail" {
         let released = holds::release_all_mail(&mut connection, by).await?;
-        return Ok(if released.is_empty() { "mail_not_held" } else { "released_mail" });
+        let done = if released.is_empty() { "mail_not_held" } else { "released_mail" };
+        return Ok(format!("/holds?done={done}"));
     }
+
     let channel = request.context.require_channel(&mut connection, request.form.parse_value("channel")?).await?;
-    match (action, request.form.get("owner")) {
-        ("hold", Some(name)) => hold_by_name(request, &mut connection, &channel, name).await,
-        ("release", Some(owner)) => release(request, &mut connection, &channel, Some(owner)).await,
-        ("release-channel", _) => release(request, &mut connection, &channel, None).await,
-        ("hold" | "release", None) => Err(PageError::MalformedField("owner")),
-        _ => Err(PageError::MalformedField("action")),
-    }
+    let owner = match (action, request.form.get("owner")) {
+        ("hold", Some(name)) => return hold_by_name(request, &mut connection, &channel, name).await,
+        ("release", Some(owner)) => Some(owner),
+        ("release-channel", _) => None,
+        ("hold" | "release", None) => return Err(PageError::MalformedField("owner")),
+        _ => return Err(PageError::MalformedField("action")),
+    };
+    Ok(result_path(release(request, &mut connection, &channel, owner).await?, &channel, owner))
 }
 
 /// Holds the owners that a typed name stands for.
@@ -140,7 +131,7 @@ async fn hold_by_name(
     connection: &mut PgConnection,
     channel: &ChannelName,
     name: &str,
-) -> Result<&'static str, PageError> {
+) -> Result<String, PageError> {
     let owners = owners_to_hold(connection, channel, name).await?;
     let is_known = holds::any_is_known(connection, channel, &owners).await?;
     // Recipients of mail and the owners of a host's channels are not registered, so they may be held in advance.
@@ -150,15 +141,17 @@ async fn hold_by_name(
         let role = receiver_noun(channel.as_str());
         return Err(PageError::Refused(request.context.mask(&format!("{channel} has no {role} “{name}”{hint}"))));
     }
+
     let mut is_new = false;
     for owner in &owners {
         is_new |= queue::hold(connection, channel, owner, request.operator()).await?;
     }
-    Ok(match (is_known, is_new) {
+    let done = match (is_known, is_new) {
         (false, _) => "held_unknown",
         (true, true) => "held",
         (true, false) => "held_already",
-    })
+    };
+    Ok(result_path(done, channel, owners.first().map(String::as_str)))
 }
 
 /// Holds an owner or a whole channel. Returns the code of the flash message.

@@ -41,6 +41,7 @@ mod criteria;
 mod delivery;
 mod edit;
 mod fields;
+mod flash;
 mod history;
 mod holds;
 mod incidents;

@@ -33,6 +33,7 @@ const TEMPLATES: &[(&str, &str)] = named_templates![
     "time",
     "token",
     "owner",
+    "flash",
     "tiles",
     "rows",
     "facts",
