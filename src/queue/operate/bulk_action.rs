@@ -78,8 +78,8 @@ impl BulkAction {
     pub const fn effect(self) -> &'static str {
         match self {
             Self::Retry => {
-                "They are sent again now, which cannot be taken back, and their maximum age starts over. Those with a delay \
-                 wait for its end. Receivers may get them twice, with the same ids. \
+                "They are due again now, and their maximum age starts over. A send cannot be taken back. Those with a \
+                 delay wait for its end. Receivers may get them twice, with the same ids. \
                  If a receiver has a new URL, they go there, and so do those behind them in order."
             }
             Self::Cancel => "They are not sent. Those that are being sent may still arrive.",

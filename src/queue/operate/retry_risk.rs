@@ -60,6 +60,15 @@ const EXPIRED: Rule = Rule {
     condition: "d.expires_at <= pg_catalog.statement_timestamp()",
     check: None,
 };
+/// Only a warning, because an operator may retry first and release afterwards.
+pub(crate) const HELD: Rule = Rule {
+    name: "held",
+    title: "Held",
+    why: "Their receiver or their channel is held. A retry does not end the hold, so they wait for its release.",
+    condition: "(exists (select from postrider.delivery_holds h where h.channel = d.channel and h.owner = d.owner)
+                 or d.channel in (select c.name from postrider.channels c where c.held_since is not null))",
+    check: None,
+};
 static BOUNCED: LazyLock<Rule> = LazyLock::new(|| Rule {
     name: "bounced",
     title: "Hard bounces",

@@ -7,7 +7,7 @@ use postrider_actors::{DeliveryId, Status};
 use sqlx::PgConnection;
 
 use super::Criteria;
-use crate::queue::operate::retry_risk::RetryRisk;
+use crate::queue::operate::retry_risk::{HELD, RetryRisk};
 use crate::queue::{BulkAction, BulkPlanner, Plan, Remark, Rule};
 
 const SEALED: Rule = Rule {
@@ -104,7 +104,11 @@ impl PlanRequest<'_> {
         let Self { action, include, time_budget } = *self;
         let statuses = statuses.iter().copied().filter(|status| action.allows(*status, false)).collect();
         match action {
-            BulkAction::Retry => BulkPlanner::for_retry(statuses, include, time_budget),
+            BulkAction::Retry => {
+                let mut planner = BulkPlanner::for_retry(statuses, include, time_budget);
+                planner.warning_rules.push(HELD);
+                planner
+            }
             BulkAction::Cancel => {
                 let warning_rules = vec![SEALED, ORDERED, ACCESS];
                 BulkPlanner { action, statuses, exclusion_rules: Vec::new(), warning_rules, time_budget }

@@ -4,14 +4,17 @@ use std::time::Duration;
 
 use axum::extract::Path;
 use axum::response::{IntoResponse, Response};
+use postrider_actors::Status;
 use serde_json::{Value, json};
+use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::context::{ActionRequest, RequestContext};
 use super::fields::{FormFields, build_query};
 use super::problem::{PageError, retry_on_lock_timeout};
 use crate::model::time::EmptyRangeError;
-use crate::queue::{self, BulkAction, Plan, PlanState, Remark, StoredPlan};
+use crate::queue::operate::retry_risk::HELD;
+use crate::queue::{self, BulkAction, Counted, Plan, PlanState, Remark, StoredPlan};
 use crate::status::search::{PlanRequest, RetryRisk};
 
 /// The number of deliveries from which on the operator must type the number to confirm.
@@ -20,6 +23,8 @@ const TYPED_CONFIRMATION_THRESHOLD: usize = 100;
 const PLANNING_TIME_BUDGET: Duration = Duration::from_secs(10);
 /// An operation that ends within this time leads to its result instead of its progress.
 const INLINE_RESULT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The count of the cancelled deliveries that a retry leaves out stops here.
+const MAX_CANCELLED_COUNT: u32 = 1_000;
 
 /// The selected deliveries, or all that match the filter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,9 +73,19 @@ async fn build_confirmation_page(context: &RequestContext) -> Result<Value, Page
     let warnings: Value = plan.warnings.iter().map(|warning| remark_view(warning, may_include)).collect();
     let may_include = true;
     let left_out: Value = plan.left_out.iter().map(|omission| remark_view(omission, may_include)).collect();
+    let held = plan.warnings.iter().find(|warning| warning.rule == HELD).map(|warning| warning.count);
+
+    // Without a status, a retry takes only failures, although the list shows cancelled deliveries too.
+    let skips_cancelled = (action, scope) == (BulkAction::Retry, SelectionScope::All) && context.query.get("status").is_none();
+    let cancelled = if skips_cancelled { count_cancelled(context, &mut connection).await? } else { Counted::default() };
+    let cancelled = (cancelled.least > 0).then(|| {
+        json!({ "count": cancelled.to_string(), "query": build_query(&request_fields, &[("status", "cancelled")]) })
+    });
 
     Ok(json!({
         "plan": stored,
+        "held": held,
+        "cancelled": cancelled,
         "word": action.word(),
         "done": action.done(),
         "count": count,
@@ -89,6 +104,12 @@ async fn build_confirmation_page(context: &RequestContext) -> Result<Value, Page
         "back": build_query(&fields, &[]),
         "fields": fields,
     }))
+}
+
+async fn count_cancelled(context: &RequestContext, connection: &mut PgConnection) -> Result<Counted, PageError> {
+    let now = queue::database_now(connection).await?;
+    let search = context.query.with_absolute_times(now).parse_criteria()?.build_search(connection).await?;
+    Ok(search.with_status(Status::Cancelled).count(connection, MAX_CANCELLED_COUNT).await?)
 }
 
 async fn build_plan(context: &RequestContext, action: BulkAction, scope: SelectionScope) -> Result<Plan, PageError> {
@@ -128,7 +149,9 @@ async fn start_operation(request: &ActionRequest) -> Result<Response, PageError>
         .await?;
     let running = admin.operations.spawn(permit, admin.pool.clone(), id, by.clone());
     let Ok(Ok(Some(error))) = tokio::time::timeout(INLINE_RESULT_TIMEOUT, running).await else {
-        return Ok(request.finish(Ok(format!("/operations/{id}"))));
+        let held: Option<usize> = request.form.parse_value("held").unwrap_or_default();
+        let query = held.map(|held| format!("?held={held}")).unwrap_or_default();
+        return Ok(request.finish(Ok(format!("/operations/{id}{query}"))));
     };
 
     // An interrupted plan has no result yet, so a repeat of the form continues it.
@@ -176,6 +199,7 @@ fn build_progress_page(context: &RequestContext, plan: &StoredPlan, error: Optio
         "total": plan.planned,
         "seen": plan.result.seen,
         "done": plan.result.done,
+        "held": context.query.parse_value::<usize>("held").unwrap_or_default(),
         "notes": plan.result.notes(),
         "can_continue": plan.state == PlanState::Running && end.is_some(),
         "end": end,
