@@ -251,7 +251,7 @@ impl IncidentReason {
             ProblemState::Failed => ("The last one failed", self.problem.latest),
             _ if self.problem.is_hold() => ("The hold began", self.problem.since),
             _ if self.diagnosis.severity == Severity::Notice => ("The wait began", self.problem.since),
-            _ => ("The trouble began", self.problem.began_at()),
+            _ => ("The trouble began", self.problem.began_at),
         }
     }
 }

@@ -38,8 +38,8 @@ pub(crate) fn retain_unrefuted(replaced: &mut Vec<DeliveryGroup>, current: &[Del
 pub(crate) fn first_replaced_faults(replaced: &[Finding]) -> HashMap<(&str, &str), DateTime<Utc>> {
     let mut first = HashMap::new();
     for Finding { group, .. } in replaced {
-        let since = first.entry((group.owner.as_str(), group.fault.error.as_str())).or_insert(group.counts.since);
-        *since = group.counts.since.min(*since);
+        let since = first.entry((group.owner.as_str(), group.fault.error.as_str())).or_insert(group.counts.error_since);
+        *since = group.counts.error_since.min(*since);
     }
     first
 }

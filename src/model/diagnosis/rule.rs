@@ -132,6 +132,8 @@ pub(crate) struct GroupCounts {
     pub(crate) recorded: DateTime<Utc>,
     /// When the problem of the first began.
     pub(crate) since: DateTime<Utc>,
+    /// When the first met its present error. It may have had others before.
+    pub(crate) error_since: DateTime<Utc>,
     /// When the problem of the last began.
     pub(crate) latest: DateTime<Utc>,
     pub(crate) due_at: DateTime<Utc>,

@@ -194,6 +194,8 @@ fn build_sql(sample: SampleKind) -> String {
         unfinished = count_unfinished!(),
         was_cancelled_by_postrider = was_cancelled_by_postrider!(),
         first_attempt_ended_at_millis = attempt_field!("d.history[1]", ended_at_millis),
+        nth_attempt_error = attempt_field!("d.history[a.n]", error),
+        next_attempt_ended_at_millis = attempt_field!("d.history[a.n + 1]", ended_at_millis),
         last_attempt_outcome = last_attempt!(outcome),
         last_attempt_error = last_attempt!(error),
         last_attempt_cause = last_attempt_cause!(),

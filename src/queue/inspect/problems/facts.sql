@@ -63,6 +63,14 @@ with alike as (
            pg_catalog.count(d.ordering_key) as ordered,
            pg_catalog.min(f.since) as since,
            pg_catalog.max(f.since) as latest,
+           -- A delivery may have waited for another reason first. Its present error began after the last such attempt.
+           pg_catalog.min(coalesce(
+               case when d.status = 'pending' and pg_catalog.cardinality(d.history) > 1
+                    then (select pg_catalog.to_timestamp({next_attempt_ended_at_millis}::double precision / 1000)
+                            from pg_catalog.generate_series(pg_catalog.cardinality(d.history), 1, -1) as a (n)
+                           where {nth_attempt_error} <> all (d.last_error || $3::text[])
+                           limit 1) end,
+               f.since)) as error_since,
            pg_catalog.min(d.due_at) as due_at,
            pg_catalog.min(d.ready_at) as ready_at,
            pg_catalog.count(*) filter (where f.since > c.counted_since) as lately,
@@ -93,7 +101,7 @@ with alike as (
 
 select a.id, a.channel, a.owner, a.account, a.status, a.earlier_fault, a.fault_details, a.previous_faults,
        a.is_head, a.has_fault, a.is_claimed, a.is_deferred, a.is_due, a.is_late, a.is_test, a.is_old, a.is_erased, a.is_past_own_max_age,
-       a.is_set_aside, a.deliveries, a.ordered, a.since, a.latest, a.due_at, a.ready_at, a.lately, a.after_success, a.first_after_success,
+       a.is_set_aside, a.deliveries, a.ordered, a.since, a.error_since, a.latest, a.due_at, a.ready_at, a.lately, a.after_success, a.first_after_success,
        a.event, a.subject, a.recorded, a.blocked,
        head.has_failed as head_has_failed,
        coalesce(head.error, a.last_error, '') as error,

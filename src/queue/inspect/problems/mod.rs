@@ -184,7 +184,9 @@ impl Findings {
         for finding in self.current {
             let key = (finding.group.owner.as_str(), finding.group.fault.error.as_str());
             let replaced_since = first_faults.get(&key).copied();
-            problems.extend(Problem::from_finding(finding).map(|problem| Problem { replaced_since, ..problem }));
+            let Some(problem) = Problem::from_finding(finding) else { continue };
+            let began_at = replaced_since.map_or(problem.began_at, |earlier| earlier.min(problem.began_at));
+            problems.push(Problem { began_at, ..problem });
         }
         problems
     }

@@ -96,9 +96,10 @@ pub struct Problem {
     /// The number of owners.
     #[serde(skip)]
     pub(crate) owners: usize,
-    /// When the same error first met a delivery that has since been replaced.
+    /// When this trouble began. Unlike `since`, it leaves out the earlier errors of these deliveries, and covers the
+    /// deliveries that they have replaced.
     #[serde(skip)]
-    pub(crate) replaced_since: Option<DateTime<Utc>>,
+    pub(crate) began_at: DateTime<Utc>,
     /// The last time that a delivery failed, or that one began to fail.
     #[serde(skip)]
     pub(crate) latest: DateTime<Utc>,
@@ -158,7 +159,7 @@ impl Problem {
             since,
             next_attempt: None,
             diagnosis,
-            replaced_since: None,
+            began_at: since,
             latest: since,
             is_old: false,
             obsolete: 0,
@@ -182,7 +183,10 @@ impl Problem {
             DeliverySituation::Late(_) => (if facts.is_due { counts.due_at } else { counts.since }, 0, None),
             _ => return None,
         };
+        let is_retrying = matches!(situation, DeliverySituation::Retrying(_));
+
         Some(Self {
+            began_at: if is_retrying { counts.error_since } else { since },
             blocked: blocked.try_into().unwrap_or(0),
             next_attempt,
             diagnosis,
@@ -192,11 +196,6 @@ impl Problem {
             is_truncated: counts.is_truncated,
             ..Self::new(&facts.channel, Some(facts.owner), &situation, counts.deliveries, since)
         })
-    }
-
-    /// When the trouble began. Unlike `since`, it covers the deliveries that these have replaced.
-    pub(crate) fn began_at(&self) -> DateTime<Utc> {
-        self.replaced_since.map_or(self.since, |earlier| earlier.min(self.since))
     }
 
     pub(crate) fn is_hold(&self) -> bool {
@@ -257,7 +256,7 @@ impl Problem {
             deliveries: deliveries.min(MAX_COUNT.unsigned_abs() + 1),
             blocked: parts.iter().map(|part| part.blocked).sum(),
             since: parts.iter().map(|part| part.since).min()?,
-            replaced_since: parts.iter().filter_map(|part| part.replaced_since).min(),
+            began_at: parts.iter().map(|part| part.began_at).min()?,
             latest: parts.iter().map(|part| part.latest).max()?,
             next_attempt: parts.iter().filter_map(|part| part.next_attempt).min(),
             obsolete: parts.iter().map(|part| part.obsolete).sum(),
