@@ -204,6 +204,9 @@ pub struct Diagnosis {
     remedy_note: Option<&'static str>,
     #[serde(skip)]
     pub(crate) obsolete: Option<ObsoleteReason>,
+    /// The time ran out, and the sentence also has the error of the attempt before.
+    #[serde(skip)]
+    pub(crate) names_root_cause: bool,
 }
 
 impl Diagnosis {
@@ -223,6 +226,7 @@ impl Diagnosis {
             refusal_hint: None,
             remedy_note: None,
             obsolete: None,
+            names_root_cause: false,
         }
     }
 
@@ -237,6 +241,21 @@ impl Diagnosis {
 
     fn with_remedy(self, remedy: Remedy) -> Self {
         Self { remedy: Some(remedy), ..self }
+    }
+
+    /// Adds the fault that used up the time of a failed delivery. That fault is the one to fix.
+    fn with_root_cause(self, channel: &str, fault: &AttemptError) -> Self {
+        let has_failed = true;
+        let earlier = diagnose_error(channel, fault, has_failed);
+        let clause = fault.explain(channel).clause;
+        let (expiry, _) = split_advice(&self.cause);
+        Self {
+            sentence: format!("{} Before that, {clause}.", self.sentence),
+            cause: format!("{expiry}, and before that {}", earlier.cause),
+            next_step: earlier.next_step,
+            names_root_cause: true,
+            ..self
+        }
     }
 
     /// Replaces the advice to retry.

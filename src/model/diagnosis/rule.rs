@@ -224,6 +224,12 @@ impl Finding {
         };
 
         let mut diagnosis = situation.diagnose(&group.channel);
+        if group.status == DeliveryState::Failed {
+            let root_cause = group.root_cause();
+            if root_cause.error != group.fault.error {
+                diagnosis = diagnosis.with_root_cause(&group.channel, &root_cause);
+            }
+        }
         if diagnosis.remedy == Some(Remedy::Retry) {
             if let Some(obsolete) = group.obsolete_reason() {
                 diagnosis = diagnosis.without_retry_advice(obsolete, &group.channel, &group.fault);

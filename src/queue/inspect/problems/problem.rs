@@ -228,9 +228,10 @@ impl Problem {
     /// part is therefore the least urgent. And if some failures were not read, the advice is to retry first.
     pub(crate) fn merge<'a>(parts: impl IntoIterator<Item = &'a Self>) -> Option<Self> {
         let parts = Vec::from_iter(parts);
-        // The order: not obsolete first, then the most severe, then one with an error, then the largest.
+        // The order: not obsolete first, then the most severe, then one that names an error, then the largest.
         let most_urgent = *parts.iter().min_by_key(|part| {
-            (part.diagnosis.obsolete, part.diagnosis.severity, part.error.is_none(), Reverse(part.deliveries))
+            let Diagnosis { obsolete, severity, names_root_cause, .. } = part.diagnosis;
+            (obsolete, severity, part.error.is_none(), !names_root_cause, Reverse(part.deliveries))
         })?;
         let mut diagnosis = most_urgent.diagnosis.clone();
         let worst_severity = parts.iter().map(|part| part.diagnosis.severity).min()?;
