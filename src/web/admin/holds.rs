@@ -71,12 +71,12 @@ fn hold_view(context: &RequestContext, hold: &Hold, names: &ReceiverNames, now: 
     })
 }
 
-/// The notices of held channels, for the frame of every page.
-pub(super) fn held_channel_notices(context: &RequestContext) -> Vec<Value> {
+/// The notices of held channels, for the frame of every page. A headline describes a restore itself.
+pub(super) fn held_channel_notices(context: &RequestContext, has_headline: bool) -> Vec<Value> {
     let shown = |Notice { channel, what, details }: Notice| json!({ "channel": channel, "what": what, "details": context.mask(&details) });
     let held = context.held_channels.get().map_or(&[][..], Vec::as_slice);
     // This notice has no button, because testers on a copy of production see it all the time.
-    let restore = holds::restore_notice(held).map(|notice| json!({ "restore": to_sentence(&notice) }));
+    let restore = holds::restore_notice(held).filter(|_| !has_headline).map(|notice| json!({ "restore": to_sentence(&notice) }));
     restore.into_iter().chain(holds::notices(held).into_iter().map(shown)).collect()
 }
 

@@ -14,7 +14,7 @@ use super::incidents::incidents_view;
 use super::problem::PageError;
 use super::replicas::{describe_recovery, summarize_states};
 use super::view::time_view;
-use crate::model::diagnosis::DeliveryHealth;
+use crate::model::diagnosis::{DeliveryHealth, Severity};
 use crate::queue::{self, Activity, ChannelActorHealth, Counted, Filter, QueueSnapshot};
 use crate::status::{StatusReport, format_delivered_ratio, read_status, success_label};
 
@@ -63,11 +63,16 @@ async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
 
     let OverviewReport { status, channels, activity, announcements } = &*report;
     let now = status.now;
+    let incidents = incidents_view(context, status, true);
+    // The headline judges resets and logouts. Its colour must not call all else well.
+    let has_other_problems = status.headline.severity == Severity::Notice && incidents["is_wrong"] == true;
+
     Ok(json!({
+        "has_other_problems": has_other_problems,
         "now": time_view(now, now),
         "notice": context.admin.0.notice,
         "headline": status.headline,
-        "wrong": incidents_view(context, status, true),
+        "wrong": incidents,
         "announcements": announcements.cards(context, now),
         "channels": channels,
         "unused": all.iter().filter(|name| !status.snapshot.verdicts.contains_key(*name)).collect::<Vec<_>>(),

@@ -12,6 +12,7 @@ use uuid::Uuid;
 
 use super::Admin;
 use super::context::RequestContext;
+use super::holds::held_channel_notices;
 use crate::queue::inspect::messages::{ago, format_timestamp};
 
 // A macro named `file` would replace the one that older releases of tracing call.
@@ -107,6 +108,8 @@ pub(super) fn render(
         other => other,
     };
 
+    let has_headline = template == "overview" && page["notice"]["replaces_headline"] != true;
+
     let frame = json!({
         "base": base,
         "title": title,
@@ -118,7 +121,7 @@ pub(super) fn render(
         "remark": admin.0.remark,
         "log_out": admin.0.has_logout && context.is_some(),
         "addresses": context.is_some_and(RequestContext::shows_addresses),
-        "held": context.map(super::holds::held_channel_notices).unwrap_or_default(),
+        "held": context.map(|context| held_channel_notices(context, has_headline)).unwrap_or_default(),
         "page": page,
     });
 
