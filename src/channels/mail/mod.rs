@@ -52,6 +52,8 @@
 //!
 #![doc = embed_link!("Postrider::builder")]
 
+#[cfg(feature = "http")]
+pub(crate) mod addresses;
 pub(crate) mod announcement;
 pub mod content;
 mod custom;

@@ -7,8 +7,10 @@ use uuid::Uuid;
 
 use super::context::RequestContext;
 use super::fields::build_query;
+use super::names::ReceiverNames;
 use super::problem::PageError;
 use super::view::time_view;
+use crate::channels::holds::is_mail;
 use crate::model::time::EmptyRangeError;
 use crate::queue;
 use crate::status::history::{self, ActionFilter, ActionTopic, HistoryEntry};
@@ -45,6 +47,8 @@ async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
     };
     let after = context.query.parse_value("after")?;
     let page = history::read_page(&mut connection, &filter, after, PAGE_SIZE).await?;
+    let people = Vec::from_iter(page.actions.iter().filter_map(mail_owner));
+    let names = ReceiverNames::read_with_addresses(&mut connection, &people).await?;
 
     let filters = fields.only(&FILTER_NAMES);
     let masking_params = context.masking_params();
@@ -63,7 +67,7 @@ async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
     let filters_and_cursor = fields.only(&[&FILTER_NAMES[..], &["after"]].concat());
 
     Ok(json!({
-        "acts": page.actions.iter().map(|action| entry_view(context, action, now)).collect::<Value>(),
+        "acts": page.actions.iter().map(|action| entry_view(context, action, &names, now)).collect::<Value>(),
         "topics": tabs,
         "topic": query_value("topic"),
         "author": filter.author,
@@ -89,7 +93,16 @@ const fn tab_name(topic: Option<ActionTopic>) -> &'static str {
     }
 }
 
-fn entry_view(context: &RequestContext, action: &HistoryEntry, now: DateTime<Utc>) -> Value {
+/// The channel and the owner of an action on one person's mail.
+fn mail_owner(action: &HistoryEntry) -> Option<(&str, &str)> {
+    let channel = action.payload["channel"].as_str().filter(|channel| is_mail(channel))?;
+    // Other owners are readable, and could be a part of another word.
+    let owner = action.payload["owner"].as_str().filter(|owner| Uuid::try_parse(owner).is_ok())?;
+    Some((channel, owner))
+}
+
+fn entry_view(context: &RequestContext, action: &HistoryEntry, names: &ReceiverNames, now: DateTime<Utc>) -> Value {
+    let named = mail_owner(action).and_then(|(channel, owner)| Some(action.words.replace(owner, names.get(channel, owner)?)));
     let path =
         |field: &str, pages: &str| Some(format!("/{pages}/{}", Uuid::try_parse(action.payload[field].as_str()?).ok()?));
     let of_receiver =
@@ -97,7 +110,7 @@ fn entry_view(context: &RequestContext, action: &HistoryEntry, now: DateTime<Utc
     json!({
         "at": time_view(action.recorded_at, now),
         "by": context.mask(&action.by),
-        "words": context.mask(&action.words),
+        "words": context.mask(named.as_ref().unwrap_or(&action.words)),
         "changes": action.changes.iter().map(|line| context.mask(line)).collect::<Value>(),
         "path": path("delivery", "deliveries")
             .or_else(|| path("announcement", "announcements"))

@@ -32,7 +32,7 @@ async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
     let channels = context.channels(&mut connection).await?;
     let owners = queue::holds(&mut connection, None, None, MAX_LISTED_HOLDS).await?;
     let ids: Vec<_> = owners.iter().map(|Hold { held, .. }| (held.channel.as_str(), held.owner.as_str())).collect();
-    let names = ReceiverNames::read(&mut connection, &ids).await;
+    let names = ReceiverNames::read_with_addresses(&mut connection, &ids).await?;
     let whole = |held: &HeldChannel| json!({ "channel": held.channel, "by": context.mask(&held.held_by), "since": time_view(held.held_since, now) });
     Ok(json!({
         "whole": context.held_channels.get().into_iter().flatten().map(whole).collect::<Value>(),
@@ -56,10 +56,12 @@ async fn read_flash(context: &RequestContext, connection: &mut PgConnection) -> 
 
 fn hold_view(context: &RequestContext, hold: &Hold, names: &ReceiverNames, now: DateTime<Utc>) -> Value {
     let held = &hold.held;
+    let name = names.get(&held.channel, &held.owner);
     json!({
         "channel": held.channel,
         "role": receiver_noun(held.channel.as_str()),
-        "name": context.mask(names.get(&held.channel, &held.owner).unwrap_or(&held.owner)),
+        "name": context.mask(name.unwrap_or(&held.owner)),
+        "lacks_address": name.is_none() && holds::is_mail(&held.channel),
         "link": context.receiver_query(&held.owner),
         // The form sends this value. There is none while the owner is masked.
         "value": (context.mask(&held.owner) == held.owner).then_some(&held.owner),

@@ -6,6 +6,8 @@ use sqlx::PgConnection;
 
 use super::context::RequestContext;
 use super::fields::build_query;
+use crate::channels::holds::is_mail;
+use crate::channels::mail::addresses::addresses_of_owners;
 use crate::channels::receiver_names;
 
 /// The names of some receivers, by channel and owner.
@@ -20,6 +22,23 @@ impl ReceiverNames {
                 .inspect_err(|error| tracing::debug!(%error, "cannot read the names of receivers"))
                 .unwrap_or_default(),
         )
+    }
+
+    /// Like [`Self::read`], and names a person without an account by the address of her mail.
+    pub(super) async fn read_with_addresses(
+        connection: &mut PgConnection,
+        owners: &[(&str, &str)],
+    ) -> Result<Self, sqlx::Error> {
+        let Self(mut names) = Self::read(connection, owners).await;
+        let people = Vec::from_iter(owners.iter().filter(|(channel, _)| is_mail(channel)));
+        let addresses = addresses_of_owners(connection, &Vec::from_iter(people.iter().map(|(_, owner)| *owner))).await?;
+
+        for &(channel, owner) in people {
+            if let Some(address) = addresses.get(owner) {
+                names.entry((channel.to_owned(), owner.to_owned())).or_insert_with(|| address.clone());
+            }
+        }
+        Ok(Self(names))
     }
 
     pub(super) fn get(&self, channel: &str, owner: &str) -> Option<&str> {
