@@ -25,7 +25,7 @@ mod host_addresses;
 mod indexes;
 mod input;
 mod interpretation;
-pub(super) mod removed;
+pub(crate) mod removed;
 pub(crate) mod selection;
 
 use std::collections::BTreeMap;

@@ -34,3 +34,16 @@ pub(in crate::status) async fn find_by_name(
     .fetch_all(connection)
     .await
 }
+
+/// The last name of the receiver with this id, if the history has its removal. `noun` is its kind.
+#[cfg(feature = "http")]
+pub(crate) async fn find_name(connection: &mut PgConnection, noun: &str, id: &str) -> Result<Option<String>, sqlx::Error> {
+    let find = sqlx::query_scalar(
+        "select coalesce(e.payload ->> 'name', $2)
+           from postrider.events e
+          where e.kind = 'receiver_removed' and e.payload ->> 'receiver' = $1 and e.payload ->> 'owner' = $2
+          order by e.recorded_at desc
+          limit 1",
+    );
+    find.bind(noun).bind(id).fetch_optional(connection).await
+}

@@ -115,10 +115,14 @@ async fn build_page(context: &RequestContext, name: &str) -> Result<Value, PageE
         None => context.mask(owner.unwrap_or(name)),
     };
     let all_deliveries_query = build_query(&context.query.only(&["owner", "addresses"]), &[("channel", name)]);
-    let test_target = testable_receivers(name, owner).map(|_| if owner.is_some() { "receiver" } else { "address" });
+    let is_removed = sections["is_removed"] == true;
+    let test_target = testable_receivers(name, owner).and_then(|_| match owner {
+        Some(_) => (sections["is_registered"] == true).then_some("receiver"),
+        None => Some("address"),
+    });
     let toggle_masking_query = build_query(&context.query.only(&["owner", "range"]), context.toggled_masking_params());
     let hold_state = HoldState::new(context, Some(name), owner.is_some() && report.is_held);
-    let done = context.query.get("done").and_then(|code| flash::on_channel_page(code, hold_state));
+    let done = context.query.get("done").filter(|_| !is_removed).and_then(|code| flash::on_channel_page(code, hold_state));
 
     Ok(json!({
         "announcements": report.announcements.cards(context, now),
@@ -133,6 +137,8 @@ async fn build_page(context: &RequestContext, name: &str) -> Result<Value, PageE
         "tested": sections["tested"],
         "wrong": incidents,
         "held": report.is_held,
+        "is_removed": is_removed,
+        "history": build_query(&[], owner.map(|owner| ("about", owner)).as_slice()),
         "rows": latest,
         "all": all_deliveries_query,
         "tests": test_target,

@@ -16,6 +16,7 @@ use super::flash::{self, DeliveryStage, HoldState};
 use super::holds;
 use super::json::pretty_print;
 use super::problem::{PageError, retry_on_lock_timeout};
+use super::receiver::name_if_removed;
 use super::rows::{DiagnosedDelivery, build_delivery_rows};
 use super::view::{detail_row, time_detail_row, time_view};
 use crate::channels::about::RedactedPayload;
@@ -83,6 +84,7 @@ async fn build_page(context: &RequestContext, id: &str) -> Result<Value, PageErr
     let row_views = build_delivery_rows(context, &mut connection, &listed, now).await;
     let meanings = queue::declared::error_meanings(&mut connection, &row.channel).await?;
     let old_url = old_url_note_for_row(&mut connection, row).await.inspect_err(log_url_read_error).unwrap_or_default();
+    let is_receiver_removed = name_if_removed(&mut connection, &row.channel, &row.owner).await?.is_some();
 
     let status = row.status.parse::<Status>().ok();
     let is_ordered = row.ordering_key.is_some();
@@ -107,7 +109,8 @@ async fn build_page(context: &RequestContext, id: &str) -> Result<Value, PageErr
         "old_url": old_url,
         "attempts": attempts.iter().map(|entry| attempt_view(entry, &row.channel, &meanings, now)).collect::<Value>(),
         "can_send": !is_held && row.due_at.is_some_and(|due| due > now),
-        "can_send_again": can_send_again(row),
+        "can_send_again": can_send_again(row) && !is_receiver_removed,
+        "can_hold": !is_receiver_removed,
         "can_retry": can_retry,
         "retry_warning": retry_warning,
         "can_cancel": matches!(status, Some(Status::Pending | Status::Failed)),

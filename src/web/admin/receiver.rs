@@ -19,6 +19,7 @@ use crate::model::names;
 use crate::queue::inspect::messages::format_timestamp;
 use crate::queue::{self, Backlog};
 use crate::receivers::{self, Receiver, ReceiverKind, Receivers};
+use crate::status::search::removed;
 
 /// Counts stop at this number.
 const MAX_BACKLOG_COUNT: u32 = 10_000;
@@ -59,6 +60,20 @@ pub(super) fn edit_path(channel: &str, owner: &str) -> Option<String> {
 pub(super) async fn find_registered(connection: &mut PgConnection, channel: &str, owner: &str) -> Option<Receiver> {
     let found = receivers::get(receivers_of(channel)?, connection, owner).await;
     found.inspect_err(|error| tracing::debug!(%error, "cannot read the receiver")).ok()?
+}
+
+/// The last name of an owner that was a registered receiver, and is none now.
+pub(super) async fn name_if_removed(
+    connection: &mut PgConnection,
+    channel: &str,
+    owner: &str,
+) -> Result<Option<String>, PageError> {
+    let Some(kind) = kind_for_channel(channel) else { return Ok(None) };
+    // A client can be added again under its id. A role that may only use the queue cannot tell.
+    match receivers::get(kind.receivers, connection, owner).await {
+        Ok(None) => Ok(removed::find_name(connection, kind.noun, owner).await?),
+        Ok(Some(_)) | Err(_) => Ok(None),
+    }
 }
 
 /// The state of a receiver as a word and the style of its mark.
@@ -107,9 +122,14 @@ pub(super) async fn build_page_sections(
         Some(delivery) => test_message::result_view(connection, delivery, owner).await?,
         None => Value::Null,
     };
+
+    let last_name = if receiver.is_none() { name_if_removed(connection, channel, owner).await? } else { None };
+    let is_removed = last_name.is_some();
     Ok(json!({
-        "name": receiver.as_ref().map(|receiver| context.mask(&receiver.name)),
-        "state": status_badge(&backlog),
+        "name": receiver.as_ref().map(|receiver| &receiver.name).or(last_name.as_ref()).map(|name| context.mask(name)),
+        "state": if is_removed { json!({ "word": "removed", "mark": "cancelled" }) } else { status_badge(&backlog) },
+        "is_registered": receiver.is_some(),
+        "is_removed": is_removed,
         "tiles": tiles,
         "chart": chart,
         "facts": settings,
