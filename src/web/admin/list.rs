@@ -12,7 +12,7 @@ use uuid::Uuid;
 use super::announcements;
 use super::context::RequestContext;
 use super::criteria::{extract_named_filters, format_named_filter};
-use super::fields::{FILTER_NAMES, FormFields, build_query};
+use super::fields::{FILTER_NAMES, FormField, FormFields, build_query};
 use super::problem::PageError;
 use super::rows::{DiagnosedDelivery, build_delivery_rows};
 use super::view::time_view;
@@ -29,8 +29,10 @@ const PAGE_SIZE: u32 = 50;
 const MAX_COUNT_PER_STATUS: u32 = 1_000;
 /// How long "Search further back" goes on.
 const EXTENDED_SEARCH_TIMEOUT: Duration = Duration::from_secs(2);
+/// Names the filters that stand for a text of the search box. Links pass it on, so that the next search replaces them.
+const FROM_TEXT: &str = "from_text";
 /// The parameters besides the filters. The script sends `shown`.
-const NON_FILTER_PARAMETERS: [&str; 5] = ["q", "after", "further", "addresses", "shown"];
+const NON_FILTER_PARAMETERS: [&str; 6] = ["q", "after", "further", "addresses", "shown", FROM_TEXT];
 /// The time ranges that take one click, in hours.
 const TIME_RANGE_PRESETS: [(i64, &str); 4] =
     [(1, "Last hour"), (12, "Last 12 hours"), (24, "Last 24 hours"), (168, "Last 7 days")];
@@ -90,7 +92,7 @@ async fn build_page(
     let given_fields = context.query.without(&["q"]).with_absolute_times(now);
     let mut fields = match (chosen, search_text(context)) {
         (Some(interpretation), _) => apply_interpretation(&given_fields, interpretation),
-        (None, Some(text)) => given_fields.with("text", text),
+        (None, Some(text)) => given_fields.with("text", text).with(FROM_TEXT, "text"),
         (None, None) => given_fields.clone(),
     };
 
@@ -121,7 +123,8 @@ async fn build_page(
 
     // The next search keeps these fields, and replaces the filters that came from the search box.
     let mut kept_fields = given_fields.filter_fields();
-    kept_fields.retain(|field| fields.get(&field.name) == Some(field.value.as_str()));
+    let from_text = Vec::from_iter(fields.get(FROM_TEXT).unwrap_or_default().split(' '));
+    kept_fields.retain(|field| fields.get(&field.name) == Some(field.value.as_str()) && !from_text.contains(&&*field.name));
     let receiver = context.filtered_receiver_name(connection, &channels).await;
     let announcement = announcements::subject_for_filter(context, connection).await.ok().flatten();
 
@@ -143,7 +146,7 @@ async fn build_page(
         "narrow": !fields.filter_fields().is_empty(),
         "rows": rows,
         "results": results.map(|results| results.to_view(context, &fields, now)),
-        "toggled": build_query(&fields.filter_fields(), context.toggled_masking_params()),
+        "toggled": build_query(&link_fields(&fields), context.toggled_masking_params()),
     }))
 }
 
@@ -169,7 +172,12 @@ fn search_text(context: &RequestContext) -> Option<&str> {
 
 /// The path of the list with the filters of `fields`.
 fn list_path(context: &RequestContext, fields: &FormFields) -> String {
-    format!("/deliveries?{}", build_query(&fields.filter_fields(), context.masking_params()))
+    format!("/deliveries?{}", build_query(&link_fields(fields), context.masking_params()))
+}
+
+/// The fields that a link to another view of the same search has.
+fn link_fields(fields: &FormFields) -> Vec<FormField> {
+    [fields.filter_fields(), fields.only(&[FROM_TEXT])].concat()
 }
 
 /// Like [`list_path`], with a text in the box.
@@ -181,10 +189,10 @@ fn list_path_with_search(context: &RequestContext, fields: &FormFields) -> Strin
 }
 
 fn apply_interpretation(fields: &FormFields, interpretation: &Interpretation) -> FormFields {
-    interpretation
-        .filters()
-        .iter()
-        .fold(fields.clone(), |fields, (criterion, value)| fields.with(criterion.name(), value))
+    let filters = interpretation.filters();
+    let names = Vec::from_iter(filters.iter().map(|(criterion, _)| criterion.name()));
+    let fields = fields.with(FROM_TEXT, &names.join(" "));
+    filters.iter().fold(fields, |fields, (criterion, value)| fields.with(criterion.name(), value))
 }
 
 /// The path of the delivery that an interpretation names.
@@ -329,7 +337,7 @@ impl SearchResults {
             json!({ "name": name, "count": count.to_string(), "chosen": tab_status == status, "path": path })
         };
 
-        let filters = fields.filter_fields();
+        let filters = link_fields(fields);
         let masking_params = context.masking_params();
         let source_query = build_query(&[filters.clone(), fields.only(&["after", "further"])].concat(), masking_params);
         let older = page.next.map(|next| {
@@ -351,7 +359,7 @@ impl SearchResults {
             "left": ids_that_left(listed, *status, page),
             "source": source_query,
             "newest": build_query(&filters, masking_params),
-            "fields": filters,
+            "fields": fields.filter_fields(),
             "first": is_first_page,
             "older": older,
             "back_to": page.back_to.map(|back_to| time_view(back_to, now)),
