@@ -9,8 +9,8 @@ use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::hmac::{self, HMAC_SHA256};
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, NestedPath, RawForm, RawQuery, Request, State};
-use axum::http::header::{HOST, REFRESH, SET_COOKIE};
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::header::{HOST, REFERER, REFRESH, SET_COOKIE};
+use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::middleware::{Next, from_fn, from_fn_with_state, map_response_with_state};
 use axum::response::{AppendHeaders, IntoResponse, Redirect, Response};
 use axum::routing::{get, post};
@@ -36,6 +36,9 @@ const MAX_SESSIONS: usize = 1000;
 /// Shows that a browser has signed in under a name before. It is no session.
 const BROWSER_COOKIE: &str = "postrider_admin_browser";
 const BROWSER_LIFETIME: Duration = Duration::from_secs(365 * 24 * 3600);
+/// Tells the sign-in page that a form came without a session.
+const UNSAVED_PARAMETER: &str = "unsaved";
+const UNSAVED_MESSAGE: &str = "Nothing was saved, because your session had ended. Sign in, and make the change again.";
 
 struct Session {
     visitor: Visitor,
@@ -143,17 +146,17 @@ impl LoginState {
         }
     }
 
-    fn render_form(&self, base: &str, status: StatusCode, to: &str, error: Option<&str>) -> Response {
+    fn render_form(&self, base: &str, status: StatusCode, to: &str, name: &str, error: Option<&str>) -> Response {
         let template = match self.login.method {
             LoginMethod::Password(_) => "log_in",
             LoginMethod::Link => "log_in_by_link",
         };
-        render(&self.admin, (base, None), status, template, "Sign in", &json!({ "wrong": error, "to": to }))
+        render(&self.admin, (base, None), status, template, "Sign in", &json!({ "wrong": error, "to": to, "name": name }))
     }
 
     /// The redirect takes the secret out of the browser's address bar.
     async fn log_in_by_link(&self, base: &str, secret: &str, headers: &HeaderMap) -> Response {
-        let refused = |status, error| self.render_form(base, status, "", Some(error));
+        let refused = |status, error| self.render_form(base, status, "", "", Some(error));
         if matches!(self.login.method, LoginMethod::Password(_)) {
             return refused(StatusCode::FORBIDDEN, "This page has admin accounts, so it accepts no links.");
         }
@@ -191,10 +194,22 @@ async fn require_login(State(state): State<LoginState>, base: NestedPath, reques
     if may_pass {
         return next.run(request).await;
     }
-    let to = request.uri().path_and_query().map_or("/", |path| path.as_str());
-    let to = if request.method() == "GET" { to } else { "/" };
-    let query = Serializer::new(String::new()).append_pair("to", to).finish();
+
+    let mut query = Serializer::new(String::new());
+    if request.method() == Method::POST {
+        let form_page = referring_path(request.headers(), base.as_str());
+        query.append_pair("to", form_page.as_deref().unwrap_or("/")).append_pair(UNSAVED_PARAMETER, "yes");
+    } else {
+        query.append_pair("to", request.uri().path_and_query().map_or("/", |path| path.as_str()));
+    }
+    let query = query.finish();
     Redirect::to(&format!("{}/login?{query}", base.as_str())).into_response()
+}
+
+/// The page that has sent a form, as a path below `base`.
+fn referring_path(headers: &HeaderMap, base: &str) -> Option<String> {
+    let page: Uri = headers.get(REFERER)?.to_str().ok()?.parse().ok()?;
+    Some(page.path_and_query()?.as_str().strip_prefix(base)?.to_owned())
 }
 
 /// Where to after signing in: a path below the page, whatever the link said.
@@ -212,10 +227,12 @@ async fn show_form(
 ) -> Response {
     let query = query.unwrap_or_default();
     let secret = parse(query.as_bytes()).find(|(name, _)| name == link::PARAMETER).map(|(_, secret)| secret);
-    match secret {
-        Some(secret) => state.log_in_by_link(base.as_str(), &secret, &headers).await,
-        None => state.render_form(base.as_str(), StatusCode::OK, &return_path(query.as_bytes()), None),
+    if let Some(secret) = secret {
+        return state.log_in_by_link(base.as_str(), &secret, &headers).await;
     }
+
+    let unsaved = parse(query.as_bytes()).any(|(name, _)| name == UNSAVED_PARAMETER).then_some(UNSAVED_MESSAGE);
+    state.render_form(base.as_str(), StatusCode::OK, &return_path(query.as_bytes()), "", unsaved)
 }
 
 async fn log_in(
@@ -229,7 +246,7 @@ async fn log_in(
     let password = field("password").unwrap_or_default();
     let return_to = return_path(&form);
 
-    let refused = |status, error| state.render_form(base.as_str(), status, &return_to, Some(error));
+    let refused = |status, error| state.render_form(base.as_str(), status, &return_to, &name, Some(error));
     let LoginMethod::Password(throttle) = &state.login.method else {
         return refused(StatusCode::FORBIDDEN, "This page has no admin accounts.");
     };

@@ -26,7 +26,7 @@ use super::context::{ActionRequest, RequestContext};
 use super::fields::FormFields;
 use super::once::FormResult;
 use super::problem::{PageError, describe_receiver_error, retry_on_lock_timeout};
-use super::receiver::page_path;
+use super::receiver::{edit_path, page_path};
 use super::test_message;
 use crate::channels::logout::Clients;
 use crate::channels::scim::Destinations;
@@ -162,6 +162,10 @@ impl ReceiverForm {
         let title = receiver.map_or_else(|| format!("New {}", K::NOUN), |receiver| format!("Edit {}", receiver.name));
         let page = json!({
             "noun": K::NOUN,
+            // A refused form stays at this address, which must lead back to the same receiver.
+            "action": receiver
+                .and_then(|receiver| edit_path(receiver.channel.as_str(), &receiver.id))
+                .unwrap_or_else(|| format!("/receivers/{}", K::NOUN)),
             "owner": receiver.map(|receiver| &receiver.id),
             "name": receiver.map(|receiver| &receiver.name),
             "back": receiver.map_or_else(|| "/receivers".to_owned(), |receiver| page_path(receiver, &[])),

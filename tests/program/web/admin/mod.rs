@@ -71,7 +71,7 @@ impl Page {
         fields.retain(|(name, _)| *name != "token" && typed.iter().all(|(typed, _)| typed != name));
         let fields: Vec<_> =
             fields.iter().map(|(name, value)| (*name, value.as_str())).chain(typed.iter().copied()).collect();
-        self.post(between(form, "action=\"/admin", "\""), &fields).await
+        self.post(&unescaped(between(form, "action=\"/admin", "\"")), &fields).await
     }
 
     /// The page that an answer redirects to.
