@@ -227,6 +227,15 @@
   secret.after(copy);
 })();
 
+// Escape closes an open question or menu.
+document.addEventListener("keydown", (event) => {
+  if (event.key !== "Escape") return;
+  for (const question of document.querySelectorAll("details[open]:has(> .ask, > form)")) {
+    question.open = false;
+    question.querySelector("summary").focus();
+  }
+});
+
 // Times are in UTC. The pointer also shows them in the visitor's time zone.
 document.addEventListener("mouseover", (event) => {
   const time = event.target.closest?.("time[datetime]");
