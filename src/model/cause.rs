@@ -76,8 +76,7 @@ const CODES_AND_MESSAGES: [(ErrorCause, &str, &str); 27] = [
     (
         ErrorCause::NoTls,
         "tls_plain_port",
-        "the receiver does not speak TLS on this port; correct the port in the URL, or write smtp:// for a relay that \
-         offers STARTTLS there",
+        "the receiver does not speak TLS on this port; correct the port in the URL, or have its owner enable TLS there",
     ),
     (
         ErrorCause::NoStartTls,
@@ -242,6 +241,9 @@ impl ErrorCause {
             Self::CertificateUntrusted | Self::CertificateNameMismatch => {
                 format!("{}. For a relay on this machine, write smtp+plain:// in the URL", self.message())
             }
+            Self::NoTls => "the receiver does not speak TLS on this port; correct the port in the URL, or write smtp:// \
+                            for a relay that offers STARTTLS there"
+                .to_owned(),
             _ => self.message().to_owned(),
         }
     }
