@@ -108,7 +108,7 @@ async fn dev_catches_all_messages_without_setup_and_keeps_its_keys() {
     add("https://ada:hunter2@shop.invalid/").await.failed(2, &["--basic-file"]);
     let far = add("https://shop.invalid/").await.ok();
     postrider(&["webhooks", "test", far.trim()]).await.failed(1, &["sends nothing off this machine"]);
-    assert_eq!(caught(&running, "kind", "refused").await["to"], far.trim());
+    assert_eq!(caught(&running, "kind", "refused").await["to"], "far");
     assert!(running.stderr().contains("was not sent"), "{}", running.stderr());
 
     let frame = format!("GET /inbox/messages/{}/html", mail["id"].as_str().unwrap());
@@ -216,17 +216,17 @@ async fn dev_shows_each_failure_once_until_the_delivery_succeeds() {
     let endpoint = postrider(&["webhooks", "add", "--customer", "acme", "--url", &format!("{hook}?status=500")]).await;
     let endpoint = endpoint.trim();
     sqlx::query("select postrider.send_webhook('acme', 'invoice.paid', '{}')").execute(&mut application).await.unwrap();
-    let failure = caught(&running, "to", endpoint).await;
+    let failure = caught(&running, "to", "acme").await;
     assert_eq!((&failure["subject"], &failure["error"]), (&json!("webhook invoice.paid"), &json!("500")));
     let count = async |to: &str| {
         let all = request(running.address(), "GET /inbox/messages", "", "").await.is(200);
         all.as_array().unwrap().iter().filter(|one| one["to"] == to).count()
     };
     eventually(TIMEOUT, "two retries", async || count("/hooks/shop?status=500").await >= 3).await;
-    assert_eq!(count(endpoint).await, 1);
+    assert_eq!(count("acme").await, 1);
     postrider(&["webhooks", "set", endpoint, "--url", &hook, "--redirect-waiting"]).await;
     postrider(&["deliveries", "make-due", "--channel", "webhook"]).await;
-    eventually(TIMEOUT, "the entry goes away", async || count(endpoint).await == 0).await;
+    eventually(TIMEOUT, "the entry goes away", async || count("acme").await == 0).await;
 
     let needless =
         "select postrider.enqueue('email', 'a', 'a', jsonb_build_object('account', gen_random_uuid(), 'message',

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use postrider::internal::messages::error_in_words;
-use postrider::internal::{Topic, topics};
+use postrider::internal::{Topic, receiver_names, topics};
 use postrider::telemetry::observers::{Observer, Transition};
 use postrider_actors::{Reason, Status};
 use sqlx::PgPool;
@@ -62,7 +62,10 @@ impl Observer for FailureObserver {
             Some(event_type) => format!("{channel} {event_type}"),
             None => channel.to_owned(),
         };
-        let to = address.unwrap_or_else(|| transition.owner.clone());
+        let to = match address {
+            Some(address) => address,
+            None => self.read_receiver_name(transition).await.unwrap_or_else(|| transition.owner.clone()),
+        };
 
         self.inbox.add_failure(DevInboxEntry::from_failure(
             kind,
@@ -82,6 +85,12 @@ impl FailureObserver {
         let mut connection = self.pool.get()?.acquire().await.ok()?;
         let id = transition.delivery.as_uuid();
         topics(&mut connection, &[id]).await.ok()?.remove(&id)
+    }
+
+    async fn read_receiver_name(&self, transition: &Transition) -> Option<String> {
+        let mut connection = self.pool.get()?.acquire().await.ok()?;
+        let owner = (transition.channel.as_str(), transition.owner.as_str());
+        receiver_names(&mut connection, &[owner]).await.ok()?.into_values().next()
     }
 }
 
