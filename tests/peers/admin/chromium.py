@@ -43,6 +43,7 @@ class Browser:
         self.socket = websocket.create_connection(page["webSocketDebuggerUrl"], timeout=PATIENCE)
         self.numbers = itertools.count(1)
         self.complaints = []
+        self.posts = 0
         for domain in ("Page", "Runtime", "Log", "Network"):
             self.call(f"{domain}.enable")
 
@@ -55,6 +56,8 @@ class Browser:
                 self.complaints.append(json.dumps(message["params"])[:500])
             if message.get("method") == "Log.entryAdded" and message["params"]["entry"]["level"] == "error":
                 self.complaints.append(message["params"]["entry"]["text"])
+            if message.get("method") == "Network.requestWillBeSent":
+                self.posts += message["params"]["request"]["method"] == "POST"
             if message.get("id") == number:
                 assert "error" not in message, message
                 return message["result"]

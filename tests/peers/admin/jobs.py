@@ -12,18 +12,18 @@ import sys
 from urllib.parse import quote
 
 from chromium import started
+from visitor import Visitor
 
 MOST_CLICKS = 4
 MOST_CLICKS_IN_AN_INCIDENT = 3
-LOADED = "!window.left && document.readyState === 'complete'"
 VIOLATIONS = """axe.run({ resultTypes: ['violations'] }).then(result => result.violations.map(
     one => `${one.id}: ${one.nodes[0].html} ${one.nodes[0].failureSummary}`))"""
 
 
-class Support:
+class Support(Visitor):
     def __init__(self, browser, url, axe, folder):
-        self.browser, self.url, self.axe, self.folder = browser, url, axe, folder
-        self.clicks, self.findings = 0, []
+        super().__init__(browser, url)
+        self.axe, self.folder, self.findings = axe, folder, []
 
     def job(self, steps, *arguments, most=MOST_CLICKS):
         self.clicks = 0
@@ -31,42 +31,6 @@ class Support:
         steps(*arguments)
         print(f"{steps.__name__}: {self.clicks} clicks")
         assert self.clicks <= most, f"{steps.__name__} takes {self.clicks} clicks"
-
-    def click(self, selector, text="", row=(), loads=True):
-        """Clicks the only visible element that has the text, in the table row that has all texts of `row`."""
-        found = self.browser.js(f"""
-            [...document.querySelectorAll({json.dumps(selector)})]
-              .filter(one => one.checkVisibility() && one.innerText.includes({json.dumps(text)})
-                             && {json.dumps(row)}.every(text => one.closest('tr')?.innerText.includes(text)))
-              .map(one => {{
-                one.scrollIntoView({{ block: 'nearest' }});
-                const box = one.getClientRects()[0];
-                return [box.x + box.width / 2, box.y + box.height / 2];
-              }})""")
-        assert len(found) == 1, f"{len(found)} of {selector} with {text!r} and {row} in: {self.text()}"
-        self.browser.js(f"window.left = {json.dumps(loads)}")
-        (x, y), self.clicks = found[0], self.clicks + 1
-        for kind in ("mousePressed", "mouseReleased"):
-            self.browser.call("Input.dispatchMouseEvent", type=kind, x=x, y=y, button="left", clickCount=1)
-        self.browser.until(LOADED, f"the page behind {text or selector}")
-
-    def type(self, text):
-        """Replaces the text of the field that has the focus."""
-        self.browser.until("document.activeElement.matches('input')", "a field has the focus")
-        self.browser.call("Input.dispatchKeyEvent", type="keyDown", commands=["selectAll"])
-        self.browser.call("Input.insertText", text=text)
-
-    def search(self, text):
-        self.click("input[type=search]", loads=False)
-        self.type(text)
-        self.browser.enter()
-
-    def text(self):
-        return self.browser.js("document.querySelector('main').innerText")
-
-    def sees(self, *texts):
-        seen = f"{json.dumps(texts)}.every(text => document.querySelector('main').innerText.includes(text))"
-        self.browser.until(seen, f"the page shows {texts}")
 
     def check(self, name, with_axe=True):
         """Saves pictures of the open page, and collects what axe-core finds in it."""
@@ -152,16 +116,6 @@ class Support:
         self.click("button", "Release all mail")
         self.sees("Mail is sent again")
         assert "All mail is held" not in self.text()
-
-    def update(self):
-        self.browser.js("document.dispatchEvent(new Event('visibilitychange'))")
-
-    def elsewhere(self, path, **fields):
-        """Sends a form as another operator would, and lets the open page update itself."""
-        form = f"{{ token: document.querySelector('[name=token]').value, ...{json.dumps(fields)} }}"
-        post = f"fetch({json.dumps(self.url + path)}, {{ method: 'POST', body: new URLSearchParams({form}) }})"
-        assert self.browser.js(f"{post}.then(answer => answer.ok)"), path
-        self.update()
 
     def rows_begin_in_the_upper_half(self):
         """Mail is held, and the text has two meanings."""
@@ -266,9 +220,7 @@ class Support:
         self.browser.enter()
         self.sees("whsec_")
         self.check("secret")
-        self.browser.js("window.left = true; location.reload()")
-        self.browser.until(LOADED, "the reload")
-        assert "hooli" in self.text() and "whsec_" not in self.text(), "a reload shows the endpoint, and no secret"
+        self.click("a", "Done")
         self.click("a", "Edit")
         self.unfold()
         self.check("edit-unfolded")

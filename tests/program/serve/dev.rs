@@ -13,15 +13,23 @@ use sqlx::{Connection, PgConnection};
 use tempfile::TempDir;
 use tokio::process::Command;
 
+use crate::web::admin::browser::browse;
 use support::http::request;
 use support::outbound::dns::{Dns, Found};
 use support::program::{Serve, TIMEOUT, command, key, run, run_command};
-use support::{TempDirExt, eventually, temp_dir};
+use support::{TempDirExt, TestDatabase, eventually, temp_dir};
 
 const WITH_IMAGE: &str = "From: webmaster@localhost\r\nSubject: =?utf-8?q?Gr=C3=BC=C3=9Fe?=\r\nMIME-Version: 1.0\r\n\
     Content-Type: multipart/related; boundary=b\r\n\r\n--b\r\nContent-Type: text/html\r\n\r\n\
     <!DOCTYPE html><LINK rel=preconnect href=//shop.invalid><img src=cid:logo>\r\n--b\r\n\
     Content-Type: image/gif; name=logo.gif\r\nContent-ID: <logo>\r\nContent-Transfer-Encoding: base64\r\n\r\nR0lG\r\n--b--\r\n";
+
+/// The attachment is "Grüße" in Latin-1.
+const WITH_TABLE: &str = "From: webmaster@localhost\r\nSubject: Table\r\nMIME-Version: 1.0\r\n\
+    Content-Type: multipart/mixed; boundary=b\r\n\r\n--b\r\nContent-Type: text/html\r\n\r\n\
+    <A\thref=http://127.0.0.1:9/ target=\"_self\" style=\"position: fixed; inset: 0\">Open</A><abbr>CSV</abbr>\r\n--b\r\n\
+    Content-Type: text/csv\r\nContent-Disposition: attachment; filename=a.csv\r\n\
+    Content-Transfer-Encoding: base64\r\n\r\nR3L832U=\r\n--b--\r\n";
 
 fn in_folder(scratch: &TempDir, arguments: &[&str]) -> Command {
     let mut command = command(arguments);
@@ -114,7 +122,7 @@ async fn dev_catches_all_messages_without_setup_and_keeps_its_keys() {
     let frame = format!("GET /inbox/messages/{}/html", mail["id"].as_str().unwrap());
     let html = request(&address, &frame, "", "").await;
     assert!(html.head.contains("sandbox allow-popups allow-popups-to-escape-sandbox; default-src 'none'"), "{html:?}");
-    assert!(html.body.contains("<base target=\"_blank\">"), "{html:?}");
+    assert!(html.body.contains("<a target=_blank "), "{html:?}");
     for host in ["Host: rebound.example\r\n", "Host: postrider\r\n"] {
         request(&address, &frame, host, "").await.is(403);
     }
@@ -134,7 +142,7 @@ async fn dev_catches_all_messages_without_setup_and_keeps_its_keys() {
     let part =
         async |path: &str| running.get(&format!("/inbox/messages/{}/{path}", mail["id"].as_str().unwrap())).await.2;
     let html = part("html").await;
-    assert!(html.starts_with("<!DOCTYPE html><base") && !html.contains("<LINK"), "{html}");
+    assert!(html.starts_with("<!DOCTYPE html><wbr") && !html.contains("<LINK"), "{html}");
     assert!(html.contains("data:image/gif;base64,R0lG"), "{html}");
     assert_eq!((part("attachments/0").await, &mail["attachment_sizes"]), ("GIF".to_owned(), &json!([3])));
     let keys = (seal_key, running.get("/jwks.json").await.2);
@@ -157,6 +165,37 @@ async fn dev_catches_all_messages_without_setup_and_keeps_its_keys() {
     sqlx::query(bulk).execute(&mut PgConnection::connect(&url).await.unwrap()).await.unwrap();
     assert_eq!(caught(&running, "to", "all@example.com").await["attachment_sizes"], json!([300_000]));
     running.terminate().await;
+}
+
+/// Starts `dev`, and returns it with the id of the caught [`WITH_TABLE`].
+async fn with_table(scratch: &TempDir, database: &TestDatabase) -> (Serve, String) {
+    let running = Serve::of(scratch, dev(scratch, &["--database-url", &database.url()])).await;
+    let mail = Mail::mime(WITH_TABLE).to("bob@example.com").with_sender("webmaster@localhost");
+    Outbox::new().send(&mut database.connect().await, mail).await.unwrap();
+
+    let mail = caught(&running, "subject", "Table").await;
+    assert_eq!(mail["attachment_sizes"], json!([5]));
+    (running, mail["id"].as_str().unwrap().to_owned())
+}
+
+#[tokio::test]
+async fn the_inbox_keeps_the_size_of_a_text_file_and_overrides_the_target_of_a_link() {
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
+    let (running, id) = with_table(&scratch, &database).await;
+    let html = running.get(&format!("/inbox/messages/{id}/html")).await.2;
+    assert!(html.starts_with("<A target=_blank\thref=") && html.contains("</A><abbr>"), "{html}");
+}
+
+#[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
+async fn in_a_browser_the_inbox_downloads_the_same_bytes_and_opens_a_link_in_a_new_tab() {
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
+    let (running, id) = with_table(&scratch, &database).await;
+    let hook = format!("http://{}/hooks/shop?status=500", running.address());
+    let add = ["--settings", ".postrider/settings", "webhooks", "add", "--customer", "acme", "--url", &hook];
+    run_command(in_folder(&scratch, &add)).await.ok();
+    sqlx::query("select postrider.send_webhook('acme', 'invoice.paid', '{}')").execute(database.pool()).await.unwrap();
+    browse(&running, "inbox", &[&id]).await;
 }
 
 #[tokio::test]

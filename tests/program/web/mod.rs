@@ -1,5 +1,5 @@
 //! `src/web`: the admin page and the HTTP API.
 
-mod admin;
+pub mod admin;
 pub mod api;
 mod snapshot;

@@ -85,7 +85,7 @@ async fn a_held_endpoint_is_corrected_and_tested_and_its_failures_reach_the_new_
 }
 
 #[tokio::test]
-async fn a_new_secret_is_shown_once_and_a_repeated_form_changes_nothing() {
+async fn no_page_shows_a_secret_later_and_an_outdated_page_cannot_rotate_it() {
     let page = Page::start().await;
     let typed = [("customer", "acme"), ("url", "https://hooks.example.com/in")];
     let (id, added) = page.add_endpoint(&typed[1..]).await;
@@ -202,7 +202,7 @@ async fn clients_streams_and_destinations_are_added_edited_and_removed() {
         let added = page.follow(&page.submit(&new, &typed).await).await;
         shows(&added, &["Added.", "Wiki", &url], &["Rotate"]);
         if noun != "stream" {
-            assert_eq!(page.submit(&new, &typed).await.0, 422, "a second {noun} with this id or name");
+            assert_eq!(page.submit(&page.get(&path).await, &typed).await.0, 422, "a second {noun} with this id or name");
         }
         let form = page.get(&unescaped(between(&added, "class=\"button\" href=\"/admin", "\""))).await;
         shows(&page.follow(&page.submit(&form, &[]).await).await, &["Nothing was changed"], &[]);
@@ -277,4 +277,64 @@ async fn an_action_with_the_largest_age_changes_nothing() {
     page.trouble("acme", 1, "404", Some("2 hours")).await;
     let asked = page.get("/confirm?act=cancel-all&age=3650d").await;
     shows(&asked, &["Nothing to cancel"], &[]);
+}
+
+#[tokio::test]
+async fn an_edit_cannot_make_the_twin_that_add_refuses() {
+    let page = Page::start().await;
+    let url = "https://hooks.example.com/in";
+    page.add_endpoint(&[("url", url), ("event_types", "a.b c.d")]).await;
+    for (differs, typed) in [
+        (("url", "https://other.example.com/"), ("url", url)),
+        (("event_types", "a.b"), ("event_types", "c.d, a.b")),
+        (("customer", "globex"), ("customer", "acme")),
+    ] {
+        let same = [("customer", "acme"), ("url", url), ("event_types", "a.b c.d")];
+        let settings = same.map(|setting| if setting.0 == differs.0 { differs } else { setting });
+        let added = page.submit(&page.get(ENDPOINT).await, &settings).await.2;
+        let form = page.get(&format!("{ENDPOINT}?owner={}", between(&added, "name=\"owner\" value=\"", "\""))).await;
+        shows(&page.submit(&form, &[typed]).await.2, &["Nothing was saved", "would arrive twice"], &[]);
+    }
+
+    // Twins from a script stay open to other changes, and an endpoint is no twin of itself.
+    let twin = [page.endpoint("twins").await, page.endpoint("twins").await];
+    let form = page.get(&format!("{ENDPOINT}?owner={}", twin[0])).await;
+    for typed in [("description", "First"), ("event_types", "a.b c.d"), ("event_types", "c.d a.b")] {
+        shows(&page.follow(&page.submit(&form, &[typed]).await).await, &["Saved."], &[]);
+    }
+}
+
+#[tokio::test]
+async fn the_page_of_a_removed_endpoint_says_so_and_offers_nothing() {
+    let page = Page::start().await;
+    let id = page.endpoint("acme").await;
+    let (own, delivery) = (format!("/channels/webhook?owner={id}&done=saved"), page.delivered("acme").await);
+    let while_it_exists = ["up to date", "Send a test message", "Hold this receiver", "Saved."];
+    shows(&page.get(&own).await, &while_it_exists, &["was removed"]);
+
+    page.post(&format!("{ENDPOINT}/remove"), &[("owner", &id)]).await;
+    shows(&page.get(&own).await, &["acme <span", ">removed<", "was removed"], &while_it_exists);
+    shows(&page.get(&format!("/deliveries/{delivery}")).await, &[], &["Send again", "Hold its receiver"]);
+}
+
+#[tokio::test]
+async fn a_test_at_a_port_without_tls_gets_no_advice_for_mail() {
+    let page = Page::start().await;
+    let (id, _) = page.add_endpoint(&[("url", &format!("https://{}/", page.serve.address()))]).await;
+    let tested = page.post("/channels/webhook", &[("owner", &id), ("act", "test")]).await;
+    shows(&page.follow(&tested).await, &["does not speak TLS on this port"], &["smtp://"]);
+}
+
+#[tokio::test]
+async fn a_form_without_its_session_says_that_nothing_was_saved_and_leads_back() {
+    let page = Page::start().await;
+    let serve = page.replica_with_account().await;
+    let referer = format!("http://{}/admin{ENDPOINT}?owner=7", serve.address());
+    let headers = [("Cookie", "postrider_admin_session=of-the-last-process"), ("Referer", &referer)];
+    let refused = send(&serve, &format!("POST /admin{ENDPOINT}"), &headers, &page.form(&[])).await;
+    let sign_in = serve.get(header(&refused, "location")).await.2;
+    shows(&sign_in, &["Nothing was saved", "name=\"to\" value=\"/receivers/endpoint?owner=7\""], &[]);
+
+    let wrong = send(&serve, "POST /admin/login", &[], "name=ann&password=typed-text").await.2;
+    shows(&wrong, &["name=\"name\" value=\"ann\""], &["typed-text", "Nothing was saved"]);
 }

@@ -238,3 +238,21 @@ async fn a_mail_that_succeeds_without_a_send_says_so_and_why_to_every_reader() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_held_person_is_named_by_the_address_of_her_mail() {
+    let page = Page::start().await;
+    page.sql(MAIL).await;
+    page.settled().await;
+    for address in ["ada@rcpt.example", "carl@rcpt.example"] {
+        page.post("/holds", &[("act", "hold"), ("channel", "email"), ("owner", address)]).await;
+    }
+    shows(&page.get("/holds?addresses=shown").await, &["ada@rcpt.example", "appears with the first mail"], &["carl@"]);
+
+    page.sql(&MAIL.replace("ada", "carl")).await;
+    for path in ["/holds", "/history"] {
+        shows(&page.get(path).await, &["…@rcpt.example", "Show addresses"], &["ada@", "carl@"]);
+        let shown = page.get(&format!("{path}?addresses=shown")).await;
+        shows(&shown, &["ada@rcpt.example", "carl@rcpt.example"], &["appears with the first mail"]);
+    }
+}

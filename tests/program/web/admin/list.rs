@@ -152,3 +152,15 @@ async fn the_first_page_has_the_old_matches_of_a_subject_or_a_key_that_an_index_
         shows(&page.get(&format!("/deliveries?{filter}")).await, &[&old[0], "Search further back"], &[]);
     }
 }
+
+#[tokio::test]
+async fn the_next_search_replaces_the_text_also_after_a_link() {
+    let page = in_trouble().await;
+    page.sql("select postrider.send_mail('{ada@rcpt.example}', 'Reset', 'Your link', delay => '1 h')").await;
+    let list = page.find("ada@rcpt.example channel:email").await;
+    for link in [">Show addresses<", ">pending <span>", ">Last hour<"] {
+        let next = page.click(&list, link).await;
+        shows(&labels(&next), &["to: ada@rcpt.example"], &[]);
+        shows(between(&next, "role=\"search\"", "</form>"), &["\"channel\" value=\"email\""], &["name=\"to\""]);
+    }
+}

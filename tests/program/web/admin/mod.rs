@@ -1,25 +1,30 @@
 //! The admin page at the work of support: repairs, the overview, and the four daily jobs in a browser.
 
 mod assignment;
+pub mod browser;
 mod delivery;
 mod edit;
+mod flash;
 mod holds_and_announcements;
 mod incidents;
 mod jobs;
 mod link;
 mod list;
+mod once;
 mod overview;
 pub mod served;
 mod shared_reports;
 
+use postrider::internal::{CredentialRole, hash_password};
 use postrider::local::mailbox::Mailbox;
 use sqlx::{AssertSqlSafe, Row};
 use tempfile::TempDir;
+use uuid::Uuid;
 
 use crate::fixtures::{NO_RETRIES, Receiving};
 use crate::web::admin::served::{Answer, header, send, token};
-use support::program::{Serve, secret};
-use support::{TempDirExt, TestDatabase, temp_dir};
+use support::program::{Serve, TIMEOUT, secret};
+use support::{TempDirExt, TestDatabase, eventually, temp_dir};
 
 /// `serve` with every channel, a receiver that accepts everything, and an operator's browser.
 struct Page {
@@ -50,10 +55,51 @@ impl Page {
         page
     }
 
-    async fn post(&self, path: &str, fields: &[(&str, &str)]) -> Answer {
+    /// The body of a form. It comes from a new page, unless `fields` has a `form_id`.
+    fn form(&self, fields: &[(&str, &str)]) -> String {
         let mut form = url::form_urlencoded::Serializer::new(String::new());
-        let form = form.append_pair("token", &self.token).extend_pairs(fields).finish();
-        send(&self.serve, &format!("POST /admin{path}"), &[("Cookie", &self.cookie)], &form).await
+        form.append_pair("token", &self.token).extend_pairs(fields);
+        if fields.iter().all(|(name, _)| *name != "form_id") {
+            form.append_pair("form_id", &Uuid::new_v4().to_string());
+        }
+        form.finish()
+    }
+
+    async fn post(&self, path: &str, fields: &[(&str, &str)]) -> Answer {
+        self.post_to(&self.serve, path, &self.form(fields)).await
+    }
+
+    async fn post_to(&self, serve: &Serve, path: &str, form: &str) -> Answer {
+        send(serve, &format!("POST /admin{path}"), &[("Cookie", &self.cookie)], form).await
+    }
+
+    /// Starts another replica, which sends nothing.
+    async fn replica(&self, flags: &[&str]) -> Serve {
+        let (url, key) = (self.database.url(), self.scratch.arg("webhook.key"));
+        let own = ["--database-url", &url, "--webhook-key", &key, "--send", "off"];
+        self.receiving.serve(&self.scratch, &[&own, flags].concat()).await
+    }
+
+    /// Starts another replica, where ann signs in with the password `correct horse battery`.
+    async fn replica_with_account(&self) -> Serve {
+        let line = hash_password("ann", CredentialRole::Operator, "correct horse battery").unwrap();
+        std::fs::write(self.scratch.join("people"), line).unwrap();
+        self.replica(&["--admin-credentials", &self.scratch.arg("people")]).await
+    }
+
+    /// Stores an endpoint that accepts everything, and returns its id.
+    async fn endpoint(&self, customer: &str) -> String {
+        let url = self.receiving.uri();
+        let insert = "insert into postrider.webhook_endpoints (id, owner, url, event_types)";
+        self.sql(&format!("{insert} values (gen_random_uuid(), '{customer}', '{url}', '{{*}}') returning id")).await.remove(0)
+    }
+
+    /// Sends a webhook to a customer with one endpoint, and returns its id once it has succeeded.
+    async fn delivered(&self, customer: &str) -> String {
+        self.sql(&format!("select postrider.send_webhook('{customer}', 'order.paid', '{{}}')")).await;
+        let succeeded = format!("select id from postrider.deliveries where subject = '{customer}' and status = 'succeeded'");
+        eventually(TIMEOUT, "the webhook arrives", async || !self.sql(&succeeded).await.is_empty()).await;
+        self.sql(&succeeded).await.remove(0)
     }
 
     /// Sends the settings of `page` as a browser does, after typing `typed`. An empty value clears a box.

@@ -200,3 +200,60 @@ async fn a_held_customer_has_one_row_for_all_its_endpoints() {
     page.follow(&page.post("/channels/webhook", &[("act", "release"), ("owner", "acme")]).await).await;
     assert_eq!(page.sql("select count(*) from postrider.delivery_holds").await, ["0"]);
 }
+
+impl Page {
+    /// A mail has waited for a full mailbox for three minutes, and the relay has been down for 40 seconds.
+    pub(super) async fn stage_new_outage(&self) {
+        mail(self, 1, "pending", "retried a connection").await;
+        self.sql(
+            "update postrider.deliveries
+                set attempt = 4, history = array(
+                    select concat_ws(' ', n, (extract(epoch from now()) * 1000)::bigint - age * 1000, 5, 'retried a', error)
+                      from (values (1, 200, '452'), (2, 150, '452'), (3, 40, 'connection'), (4, 2, 'connection')) a (n, age, error))
+              where last_error = 'connection'",
+        )
+        .await;
+    }
+
+    /// Three webhooks have expired, and only one of them got an attempt, which the endpoint answered with 401.
+    pub(super) async fn stage_expiry_after_401(&self, customer: &str) {
+        self.trouble(customer, 3, "expired", Some("1 minute")).await;
+        self.sql(
+            "update postrider.deliveries set history = '{1 1000 5 retried a 401, 2 2000 0 failed a expired}'
+              where id = (select id from postrider.deliveries where last_error = 'expired' limit 1)",
+        )
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn an_outage_begins_with_its_own_error_and_not_with_an_earlier_wait() {
+    let page = Page::start().await;
+    page.stage_new_outage().await;
+    let first_error = "select to_char(to_timestamp(split_part(history[3], ' ', 2)::numeric / 1000) at time zone 'UTC',
+                                      'YYYY-MM-DD\"T\"HH24:MI:SS') from postrider.deliveries";
+    let expected = format!("The trouble began <time datetime=\"{}", page.sql(first_error).await[0]);
+    shows(&page.get("").await, &[&expected], &[]);
+}
+
+#[tokio::test]
+async fn expired_deliveries_name_the_error_that_used_up_their_time() {
+    let page = with_endpoints(1).await;
+    page.stage_expiry_after_401("shop-1").await;
+    let overview = page.get("").await;
+    assert_eq!(tables(&overview), [["shop-1: 3 failed"]]);
+    shows(&overview, &["maximum age", "Before that, the endpoint answered 401.", "Tell the customer"], &[]);
+}
+
+#[tokio::test]
+async fn the_headline_is_green_only_if_nothing_is_wrong_and_says_a_restore_once() {
+    let page = with_endpoints(1).await;
+    shows(&page.get("").await, &["headline notice"], &["See the problems below"]);
+    page.trouble("shop-1", 1, "503", None).await;
+    shows(&page.get("").await, &["headline warning", "See the problems below"], &[]);
+
+    page.sql("update postrider.channels set held_since = now(), restored_at = now(), held_by = 'restore'").await;
+    for path in ["", "/holds"] {
+        assert_eq!(page.get(path).await.matches("so only new urgent mail is sent").count(), 1, "{path}");
+    }
+}
