@@ -152,7 +152,7 @@ impl DevInboxEntry {
 
     /// The HTML for the frame: with its own images inside, and with links that open in a new tab.
     pub(super) fn html_for_iframe(&self) -> Option<String> {
-        let mut html = without_link_elements(self.html.as_deref()?);
+        let mut html = open_links_in_new_tabs(&without_link_elements(self.html.as_deref()?));
         let message = MessageParser::default().parse(&self.raw)?;
         let mut images: Vec<_> = list_files(&message).filter_map(|part| Some((part.content_id()?, part))).collect();
         // One id may be the start of another.
@@ -162,10 +162,6 @@ impl DevInboxEntry {
             let data = format!("data:image/{subtype};base64,{}", BASE64_STANDARD.encode(part.decoded()));
             html = html.replace(&format!("cid:{id}"), &data);
         }
-        // Anything before the doctype would change the layout.
-        let has_doctype = html.trim_start().get(..9).is_some_and(|start| start.eq_ignore_ascii_case("<!doctype"));
-        let start = html.find('>').filter(|_| has_doctype).map_or(0, |end| end + 1);
-        html.insert_str(start, "<base target=\"_blank\">");
         Some(html)
     }
 
@@ -200,6 +196,17 @@ fn without_link_elements(html: &str) -> String {
     let pieces = html.split('<').enumerate().map(|(index, rest)| match index > 0 && is_link(rest) {
         true => Cow::Owned(format!("wbr data-{rest}")),
         false => Cow::Borrowed(rest),
+    });
+    pieces.collect::<Vec<_>>().join("<")
+}
+
+/// The frame may not load another page. A `<base>` would not override a link's own target, but of two attributes with
+/// one name, a browser takes the first.
+fn open_links_in_new_tabs(html: &str) -> String {
+    let pieces = html.split('<').enumerate().map(|(index, rest)| {
+        let (name, attributes) = rest.split_at(rest.find(char::is_whitespace).unwrap_or_default());
+        let is_link = index > 0 && ["a", "area"].iter().any(|link| name.eq_ignore_ascii_case(link));
+        if is_link { Cow::Owned(format!("{name} target=_blank{attributes}")) } else { Cow::Borrowed(rest) }
     });
     pieces.collect::<Vec<_>>().join("<")
 }
