@@ -241,9 +241,11 @@ impl ErrorCause {
             Self::CertificateUntrusted | Self::CertificateNameMismatch => {
                 format!("{}. For a relay on this machine, write smtp+plain:// in the URL", self.message())
             }
-            Self::NoTls => "the receiver does not speak TLS on this port; correct the port in the URL, or write smtp:// \
+            Self::NoTls => {
+                "the receiver does not speak TLS on this port; correct the port in the URL, or write smtp:// \
                             for a relay that offers STARTTLS there"
-                .to_owned(),
+                    .to_owned()
+            }
             _ => self.message().to_owned(),
         }
     }

@@ -37,7 +37,11 @@ pub(in crate::status) async fn find_by_name(
 
 /// The last name of the receiver with this id, if the history has its removal. `noun` is its kind.
 #[cfg(feature = "http")]
-pub(crate) async fn find_name(connection: &mut PgConnection, noun: &str, id: &str) -> Result<Option<String>, sqlx::Error> {
+pub(crate) async fn find_name(
+    connection: &mut PgConnection,
+    noun: &str,
+    id: &str,
+) -> Result<Option<String>, sqlx::Error> {
     let find = sqlx::query_scalar(
         "select coalesce(e.payload ->> 'name', $2)
            from postrider.events e

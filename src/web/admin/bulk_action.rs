@@ -76,11 +76,12 @@ async fn build_confirmation_page(context: &RequestContext) -> Result<Value, Page
     let held = plan.warnings.iter().find(|warning| warning.rule == HELD).map(|warning| warning.count);
 
     // Without a status, a retry takes only failures, although the list shows cancelled deliveries too.
-    let skips_cancelled = (action, scope) == (BulkAction::Retry, SelectionScope::All) && context.query.get("status").is_none();
+    let skips_cancelled =
+        (action, scope) == (BulkAction::Retry, SelectionScope::All) && context.query.get("status").is_none();
     let cancelled = if skips_cancelled { count_cancelled(context, &mut connection).await? } else { Counted::default() };
-    let cancelled = (cancelled.least > 0).then(|| {
-        json!({ "count": cancelled.to_string(), "query": build_query(&request_fields, &[("status", "cancelled")]) })
-    });
+    let cancelled = (cancelled.least > 0).then(
+        || json!({ "count": cancelled.to_string(), "query": build_query(&request_fields, &[("status", "cancelled")]) }),
+    );
 
     Ok(json!({
         "plan": stored,

@@ -122,7 +122,8 @@ async fn build_page(context: &RequestContext, name: &str) -> Result<Value, PageE
     });
     let toggle_masking_query = build_query(&context.query.only(&["owner", "range"]), context.toggled_masking_params());
     let hold_state = HoldState::new(context, Some(name), owner.is_some() && report.is_held);
-    let done = context.query.get("done").filter(|_| !is_removed).and_then(|code| flash::on_channel_page(code, hold_state));
+    let done =
+        context.query.get("done").filter(|_| !is_removed).and_then(|code| flash::on_channel_page(code, hold_state));
 
     Ok(json!({
         "announcements": report.announcements.cards(context, now),

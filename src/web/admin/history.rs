@@ -102,7 +102,8 @@ fn mail_owner(action: &HistoryEntry) -> Option<(&str, &str)> {
 }
 
 fn entry_view(context: &RequestContext, action: &HistoryEntry, names: &ReceiverNames, now: DateTime<Utc>) -> Value {
-    let named = mail_owner(action).and_then(|(channel, owner)| Some(action.words.replace(owner, names.get(channel, owner)?)));
+    let named =
+        mail_owner(action).and_then(|(channel, owner)| Some(action.words.replace(owner, names.get(channel, owner)?)));
     let path =
         |field: &str, pages: &str| Some(format!("/{pages}/{}", Uuid::try_parse(action.payload[field].as_str()?).ok()?));
     let of_receiver =

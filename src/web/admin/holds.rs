@@ -45,7 +45,10 @@ async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
 }
 
 /// The message for the action that the query names, if it is still true.
-async fn read_flash(context: &RequestContext, connection: &mut PgConnection) -> Result<Option<&'static str>, PageError> {
+async fn read_flash(
+    context: &RequestContext,
+    connection: &mut PgConnection,
+) -> Result<Option<&'static str>, PageError> {
     let Some(code) = context.query.get("done") else { return Ok(None) };
     let is_owner_held = match (context.query.parse_value("channel")?, context.query.get("owner")) {
         (Some(channel), Some(owner)) => queue::is_held(connection, &channel, Some(owner)).await?,
@@ -78,7 +81,8 @@ pub(super) fn held_channel_notices(context: &RequestContext, has_headline: bool)
     let shown = |Notice { channel, what, details }: Notice| json!({ "channel": channel, "what": what, "details": context.mask(&details) });
     let held = context.held_channels.get().map_or(&[][..], Vec::as_slice);
     // This notice has no button, because testers on a copy of production see it all the time.
-    let restore = holds::restore_notice(held).filter(|_| !has_headline).map(|notice| json!({ "restore": to_sentence(&notice) }));
+    let restore =
+        holds::restore_notice(held).filter(|_| !has_headline).map(|notice| json!({ "restore": to_sentence(&notice) }));
     restore.into_iter().chain(holds::notices(held).into_iter().map(shown)).collect()
 }
 

@@ -124,7 +124,8 @@ async fn build_page(
     // The next search keeps these fields, and replaces the filters that came from the search box.
     let mut kept_fields = given_fields.filter_fields();
     let from_text = Vec::from_iter(fields.get(FROM_TEXT).unwrap_or_default().split(' '));
-    kept_fields.retain(|field| fields.get(&field.name) == Some(field.value.as_str()) && !from_text.contains(&&*field.name));
+    kept_fields
+        .retain(|field| fields.get(&field.name) == Some(field.value.as_str()) && !from_text.contains(&&*field.name));
     let receiver = context.filtered_receiver_name(connection, &channels).await;
     let announcement = announcements::subject_for_filter(context, connection).await.ok().flatten();
 

@@ -151,7 +151,14 @@ impl LoginState {
             LoginMethod::Password(_) => "log_in",
             LoginMethod::Link => "log_in_by_link",
         };
-        render(&self.admin, (base, None), status, template, "Sign in", &json!({ "wrong": error, "to": to, "name": name }))
+        render(
+            &self.admin,
+            (base, None),
+            status,
+            template,
+            "Sign in",
+            &json!({ "wrong": error, "to": to, "name": name }),
+        )
     }
 
     /// The redirect takes the secret out of the browser's address bar.

@@ -31,7 +31,8 @@ impl ReceiverNames {
     ) -> Result<Self, sqlx::Error> {
         let Self(mut names) = Self::read(connection, owners).await;
         let people = Vec::from_iter(owners.iter().filter(|(channel, _)| is_mail(channel)));
-        let addresses = addresses_of_owners(connection, &Vec::from_iter(people.iter().map(|(_, owner)| *owner))).await?;
+        let addresses =
+            addresses_of_owners(connection, &Vec::from_iter(people.iter().map(|(_, owner)| *owner))).await?;
 
         for &(channel, owner) in people {
             if let Some(address) = addresses.get(owner) {

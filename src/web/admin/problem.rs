@@ -133,9 +133,13 @@ pub(super) fn describe_receiver_error(error: &ReceiverError) -> String {
 impl PageError {
     pub(super) const fn status(&self) -> StatusCode {
         match self {
-            Self::Database(_) | Self::TooMuch | Self::Busy | Self::Locked | Self::CutOff | Self::ReadOnly | Self::ResultUnknown => {
-                StatusCode::SERVICE_UNAVAILABLE
-            }
+            Self::Database(_)
+            | Self::TooMuch
+            | Self::Busy
+            | Self::Locked
+            | Self::CutOff
+            | Self::ReadOnly
+            | Self::ResultUnknown => StatusCode::SERVICE_UNAVAILABLE,
             Self::MalformedField(_)
             | Self::InvalidField(..)
             | Self::UnknownFilter(_)
@@ -273,7 +277,8 @@ pub(super) fn unauthenticated_page(admin: &Admin, base: &str, method: &Method) -
     let advice =
         "Sign in to the service that this page belongs to, with an account that may see it. Then reload the page.";
     let page = json!({ "advice": advice });
-    let title = if method == Method::POST { "Nothing was saved: you are not signed in" } else { "You are not signed in" };
+    let title =
+        if method == Method::POST { "Nothing was saved: you are not signed in" } else { "You are not signed in" };
     render(admin, (base, None), StatusCode::FORBIDDEN, "problem", title, &page)
 }
 

@@ -3,8 +3,8 @@
 use async_trait::async_trait;
 use sqlx::PgConnection;
 
-use super::form::{Input, SubmittedForm, ValidationError};
 use super::EditableReceiver;
+use super::form::{Input, SubmittedForm, ValidationError};
 use super::secret::NewSecret;
 use crate::channels::webhook::{
     EndpointDetails, EndpointSettings, Endpoints, HeaderChanges, check_endpoint, endpoint_page,

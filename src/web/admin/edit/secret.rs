@@ -7,9 +7,7 @@ use serde_json::{Value, json};
 use sqlx::{Connection, PgConnection};
 
 use super::{find_receiver, retry_on_lock_timeout};
-use crate::channels::webhook::{
-    EndpointId, Endpoints, WebhookKey, endpoint, endpoint_secret, rotate_endpoint_secret,
-};
+use crate::channels::webhook::{EndpointId, Endpoints, WebhookKey, endpoint, endpoint_secret, rotate_endpoint_secret};
 use crate::model::names::WEBHOOK;
 use crate::queue::replicas;
 use crate::receivers::third_party::BEGIN_SQL;
@@ -113,7 +111,9 @@ async fn rotate_secret(request: &ActionRequest) -> Result<NewSecret, PageError> 
     let key = signing_key(&request.context, &mut connection).await?;
 
     let mut transaction = connection.begin_with(BEGIN_SQL).await?;
-    rotate_endpoint_secret(&mut transaction, key, endpoint_id(&receiver), request.operator()).await?.ok_or_else(gone)?;
+    rotate_endpoint_secret(&mut transaction, key, endpoint_id(&receiver), request.operator())
+        .await?
+        .ok_or_else(gone)?;
     // A page that is out of date must not replace a secret that another operator has just handed out. The row is locked
     // by now.
     let generation = endpoint(&mut transaction, endpoint_id(&receiver)).await?.ok_or_else(gone)?.generation;

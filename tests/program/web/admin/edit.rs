@@ -202,7 +202,11 @@ async fn clients_streams_and_destinations_are_added_edited_and_removed() {
         let added = page.follow(&page.submit(&new, &typed).await).await;
         shows(&added, &["Added.", "Wiki", &url], &["Rotate"]);
         if noun != "stream" {
-            assert_eq!(page.submit(&page.get(&path).await, &typed).await.0, 422, "a second {noun} with this id or name");
+            assert_eq!(
+                page.submit(&page.get(&path).await, &typed).await.0,
+                422,
+                "a second {noun} with this id or name"
+            );
         }
         let form = page.get(&unescaped(between(&added, "class=\"button\" href=\"/admin", "\""))).await;
         shows(&page.follow(&page.submit(&form, &[]).await).await, &["Nothing was changed"], &[]);

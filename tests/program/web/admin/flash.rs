@@ -8,7 +8,8 @@ async fn a_confirmation_ends_when_another_operator_undoes_its_action() {
     let id = page.endpoint("acme").await;
     page.trouble("acme", 1, "404", None).await;
     let delivery = format!("/deliveries/{}", page.sql("select id from postrider.deliveries").await[0]);
-    let [hold, release, cancel, retry] = ["hold", "release", "cancel", "retry"].map(|action| format!("{delivery}/{action}"));
+    let [hold, release, cancel, retry] =
+        ["hold", "release", "cancel", "retry"].map(|action| format!("{delivery}/{action}"));
     let of_customer = |action| ("/holds", vec![("act", action), ("channel", "webhook"), ("owner", "acme")]);
     let of_endpoint = |action| ("/channels/webhook", vec![("act", action), ("owner", &*id)]);
     let of_channel = |action| ("/channels/webhook", vec![("act", action)]);
@@ -50,7 +51,10 @@ async fn the_plan_of_a_retry_counts_the_deliveries_that_are_held() {
     page.trouble("globex", 2, "404", Some("1 hour")).await;
     shows(&page.get("/confirm?act=retry-all").await, &["Retry 5 deliveries?"], &["Held:", "name=\"held\""]);
 
-    page.sql(&format!("insert into postrider.delivery_holds (channel, owner, kind) values ('webhook', '{held}', 'automatic')")).await;
+    page.sql(&format!(
+        "insert into postrider.delivery_holds (channel, owner, kind) values ('webhook', '{held}', 'automatic')"
+    ))
+    .await;
     shows(&page.get("/confirm?act=retry-all").await, &["Held: 3.", "wait for its release"], &["sent again now"]);
     let told = page.run(&["deliveries", "retry", "--channel", "webhook", "--dry-run"]).await;
     shows(&format!("{}{}", told.stdout, told.stderr), &["Held: 3."], &[]);

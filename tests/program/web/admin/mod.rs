@@ -91,13 +91,16 @@ impl Page {
     async fn endpoint(&self, customer: &str) -> String {
         let url = self.receiving.uri();
         let insert = "insert into postrider.webhook_endpoints (id, owner, url, event_types)";
-        self.sql(&format!("{insert} values (gen_random_uuid(), '{customer}', '{url}', '{{*}}') returning id")).await.remove(0)
+        self.sql(&format!("{insert} values (gen_random_uuid(), '{customer}', '{url}', '{{*}}') returning id"))
+            .await
+            .remove(0)
     }
 
     /// Sends a webhook to a customer with one endpoint, and returns its id once it has succeeded.
     async fn delivered(&self, customer: &str) -> String {
         self.sql(&format!("select postrider.send_webhook('{customer}', 'order.paid', '{{}}')")).await;
-        let succeeded = format!("select id from postrider.deliveries where subject = '{customer}' and status = 'succeeded'");
+        let succeeded =
+            format!("select id from postrider.deliveries where subject = '{customer}' and status = 'succeeded'");
         eventually(TIMEOUT, "the webhook arrives", async || !self.sql(&succeeded).await.is_empty()).await;
         self.sql(&succeeded).await.remove(0)
     }
