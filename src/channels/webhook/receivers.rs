@@ -119,7 +119,8 @@ impl ReceiverKind for Endpoints {
                  select
                    from (select coalesce($1, old.owner), coalesce($2, old.url), coalesce($3, old.event_types, '{*}')
                            from (select) as one_row
-                           left join postrider.webhook_endpoints old on old.id = $4::text::uuid) as new (owner, url, event_types)
+                           left join postrider.webhook_endpoints old on old.id = $4::text::uuid)
+                        as new (owner, url, event_types)
                    join postrider.webhook_endpoints e on e.owner = new.owner and e.url = new.url
                   where e.event_types @> new.event_types and e.event_types <@ new.event_types
                     and e.id is distinct from $4::text::uuid)",

@@ -1,5 +1,5 @@
-//! The message that confirms an action. Its code stays in the page's address, also after another operator has undone
-//! the action. So a message either speaks only of the past, or names the state in which it is shown.
+//! The message that confirms an action. The page's address keeps the message's code, also after another operator has
+//! undone the action. So a message either speaks only of the past, or has a condition on the present state.
 
 use super::context::RequestContext;
 use crate::channels::holds::{is_mail, notices};

@@ -1,9 +1,9 @@
 //! A browser sends a form twice after a double click or a reload, perhaps to two replicas. This layer carries out the
 //! first request, and answers each repeat with its result.
 //!
-//! Each rendered page gives its forms a new id. A request reserves the digest of that id and its fields in the database,
-//! acts, and stores its [`FormResult`]. A repeat finds the reservation and waits for the result. A refused request
-//! gives the reservation back, so it can be sent again when the obstacle is gone.
+//! Each rendered page gives its forms a new id. A request reserves the digest of that id and its fields in the
+//! database, acts, and stores its [`FormResult`]. A repeat finds the reservation and waits for the result. A refused
+//! request gives the reservation back, so it can be sent again when the obstacle is gone.
 //!
 //! Some actions take several transactions, so the reservation commits before the action. If the process ends between
 //! the two, a repeat changes nothing and says that the result is unknown.

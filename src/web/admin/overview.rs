@@ -64,7 +64,7 @@ async fn build_page(context: &RequestContext) -> Result<Value, PageError> {
     let OverviewReport { status, channels, activity, announcements } = &*report;
     let now = status.now;
     let incidents = incidents_view(context, status, true);
-    // The headline judges resets and logouts. Its colour must not call all else well.
+    // The headline judges resets and logouts, but a green dot would call everything well.
     let has_other_problems = status.headline.severity == Severity::Notice && incidents["is_wrong"] == true;
 
     Ok(json!({

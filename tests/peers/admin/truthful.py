@@ -166,7 +166,7 @@ class Operator(Visitor):
             range.selectNodeContents(cell);
             return range.getClientRects().length;
         })"""
-        for width in (900, 1280):
+        for width in (861, 1000, 1101, 1280):
             self.browser.look(width, "light")
             self.browser.check_width("the list")
             assert set(self.browser.js(lines)) == {1}, f"an age wraps at {width}"
@@ -194,7 +194,7 @@ class Operator(Visitor):
 
     def inbox(self, mail: str) -> None:
         self.browser.open(f"{self.url.removesuffix('/admin')}/#{mail}")
-        self.browser.until("document.querySelector('iframe')", "the mail is shown")
+        self.browser.until("document.querySelector('iframe') !== null", "the mail is shown")
         link = "document.querySelector('.file a').href"
         download = self.browser.js(f"fetch({link}).then(file => file.bytes()).then(bytes => [...bytes])")
         assert bytes(download) == "Grüße".encode("latin-1"), download
@@ -207,7 +207,9 @@ class Operator(Visitor):
             targets = self.browser.call("Target.getTargets")["targetInfos"]
             return any(target["type"] == "page" and target["url"] == "http://127.0.0.1:9/" for target in targets)
 
-        point = self.browser.js("(box => [box.x + 50, box.y + 50])(document.querySelector('iframe').getClientRects()[0])")
+        point = self.browser.js(
+            "(box => [box.x + 50, box.y + 50])(document.querySelector('iframe').getClientRects()[0])"
+        )
         self.wait_for(opens_a_tab, "the link opens in a new tab")
 
 

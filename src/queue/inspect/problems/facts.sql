@@ -63,7 +63,7 @@ with alike as (
            pg_catalog.count(d.ordering_key) as ordered,
            pg_catalog.min(f.since) as since,
            pg_catalog.max(f.since) as latest,
-           -- A delivery may have waited for another reason first. Its present error began after the last such attempt.
+           -- A delivery may have met other errors first, so its history is read backwards to the last of those.
            pg_catalog.min(coalesce(
                case when d.status = 'pending' and pg_catalog.cardinality(d.history) > 1
                     then (select pg_catalog.to_timestamp({next_attempt_ended_at_millis}::double precision / 1000)
@@ -101,8 +101,8 @@ with alike as (
 
 select a.id, a.channel, a.owner, a.account, a.status, a.earlier_fault, a.fault_details, a.previous_faults,
        a.is_head, a.has_fault, a.is_claimed, a.is_deferred, a.is_due, a.is_late, a.is_test, a.is_old, a.is_erased, a.is_past_own_max_age,
-       a.is_set_aside, a.deliveries, a.ordered, a.since, a.error_since, a.latest, a.due_at, a.ready_at, a.lately, a.after_success, a.first_after_success,
-       a.event, a.subject, a.recorded, a.blocked,
+       a.is_set_aside, a.deliveries, a.ordered, a.since, a.latest, a.due_at, a.ready_at, a.lately, a.after_success, a.first_after_success,
+       a.error_since, a.event, a.subject, a.recorded, a.blocked,
        head.has_failed as head_has_failed,
        coalesce(head.error, a.last_error, '') as error,
        case when head.error is null then a.last_cause else head.cause end as cause,

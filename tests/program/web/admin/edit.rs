@@ -80,7 +80,7 @@ async fn a_held_endpoint_is_corrected_and_tested_and_its_failures_reach_the_new_
     );
     let acts = ["added", "tested", "changed", "tested", "changed", "removed"].map(|verb| format!("receiver_{verb}"));
     assert_eq!(page.acts().await, acts);
-    let late = page.submit(&form, &typed).await;
+    let late = page.submit(&form, &[("description", "Late")]).await;
     assert!(late.0 == 404 && late.2.contains("no such endpoint"), "{}", late.2);
 }
 
