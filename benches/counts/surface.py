@@ -23,6 +23,7 @@ LEFT_OUT = {
     "postrider completions": NO_DATABASE,
     "postrider man": NO_DATABASE,
     "GET /admin/assets/{name}": NO_DATABASE,
+    "GET /admin/receivers/endpoint/rotate": NO_DATABASE,
 }
 
 
