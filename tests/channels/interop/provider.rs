@@ -24,7 +24,7 @@ use uuid::Uuid;
 use support::outbound::Ca;
 
 pub const CLIENT_ID: &str = "application";
-pub const CLIENT_SECRET: &str = "sharedwiththeapplication_0123456789";
+pub const CLIENT_SECRET: &str = "sharedWithTheApplication0123456789";
 /// The provider's cookie in the browser, which holds the session's id.
 pub const SESSION_COOKIE: &str = "provider_session";
 
