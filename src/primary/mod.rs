@@ -32,7 +32,7 @@ use std::time::Duration;
 use postrider_actors::RestartIntensity;
 use postrider_actors::internal::SupervisedTask;
 use sqlx::PgPool;
-use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
+use sqlx::postgres::{PgConnectOptions, PgPoolOptions, PgSslMode};
 use tokio_util::task::AbortOnDropHandle;
 
 #[cfg(feature = "embed")]
@@ -189,7 +189,11 @@ impl Primary {
 /// One address, which must lead to the primary by itself.
 impl From<PgConnectOptions> for Primary {
     fn from(options: PgConnectOptions) -> Self {
-        Self { tracker: PrimaryTracker::new(options.into(), 0), follower: None, pool_owner: Arc::default() }
+        // The options do not tell whether they name a certificate file.
+        let may_have_files =
+            matches!(options.get_ssl_mode(), PgSslMode::Require | PgSslMode::VerifyCa | PgSslMode::VerifyFull);
+        let follower = may_have_files.then(Arc::default);
+        Self { tracker: PrimaryTracker::new(options.into(), 0), follower, pool_owner: Arc::default() }
     }
 }
 
