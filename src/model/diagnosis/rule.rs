@@ -132,7 +132,7 @@ pub(crate) struct GroupCounts {
     pub(crate) recorded: DateTime<Utc>,
     /// When the problem of the first began.
     pub(crate) since: DateTime<Utc>,
-    /// When the first met its present error. It may have had others before.
+    /// Like `since`, but without the time that a mail waited for its mailbox before it met this error.
     pub(crate) error_since: DateTime<Utc>,
     /// When the problem of the last began.
     pub(crate) latest: DateTime<Utc>,

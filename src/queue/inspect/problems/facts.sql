@@ -63,12 +63,13 @@ with alike as (
            pg_catalog.count(d.ordering_key) as ordered,
            pg_catalog.min(f.since) as since,
            pg_catalog.max(f.since) as latest,
-           -- A delivery may have met other errors first, so its history is read backwards to the last of those.
+           -- A mail may have waited for its mailbox first, so another error began after the last such attempt. Other
+           -- changes of the error are one outage, as when an application crashes again and again behind a proxy.
            pg_catalog.min(coalesce(
-               case when d.status = 'pending' and pg_catalog.cardinality(d.history) > 1
+               case when d.status = 'pending' and d.channel = any ($16) and pg_catalog.cardinality(d.history) > 1
                     then (select pg_catalog.to_timestamp({next_attempt_ended_at_millis}::double precision / 1000)
                             from pg_catalog.generate_series(pg_catalog.cardinality(d.history), 1, -1) as a (n)
-                           where {nth_attempt_error} <> all (d.last_error || $3::text[])
+                           where nullif({nth_attempt_error}, d.last_error) in ('450', '452', 'mailbox_full')
                            limit 1) end,
                f.since)) as error_since,
            pg_catalog.min(d.due_at) as due_at,

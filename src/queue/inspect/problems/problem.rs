@@ -96,7 +96,7 @@ pub struct Problem {
     /// The number of owners.
     #[serde(skip)]
     pub(crate) owners: usize,
-    /// When this trouble began. Unlike `since`, it leaves out the earlier errors of these deliveries, and covers the
+    /// When this trouble began. Unlike `since`, it leaves out an earlier wait for a mailbox, and covers the
     /// deliveries that they have replaced.
     #[serde(skip)]
     pub(crate) began_at: DateTime<Utc>,

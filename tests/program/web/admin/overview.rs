@@ -234,6 +234,9 @@ async fn an_outage_begins_with_its_own_error_and_not_with_an_earlier_wait() {
                                       'YYYY-MM-DD\"T\"HH24:MI:SS') from postrider.deliveries";
     let expected = format!("The trouble began <time datetime=\"{}", page.sql(first_error).await[0]);
     shows(&page.get("").await, &[&expected], &[]);
+
+    page.sql("update postrider.deliveries set history = replace(history::text, ' a 452', ' a 421')::text[]").await;
+    shows(&page.get("").await, &["The trouble began"], &[&expected]);
 }
 
 #[tokio::test]
