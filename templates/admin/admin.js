@@ -214,10 +214,29 @@
   document.addEventListener("visibilitychange", renew);
 })();
 
+// The server takes a form with the same id for a repeat. It is none if the visitor has come back to this page, or has sent the
+// form into another tab.
+(() => {
+  function renewFormIds() {
+    const id = crypto.getRandomValues(new Uint32Array(4)).join("-");
+    for (const field of document.querySelectorAll("[name=form_id]")) field.value = id;
+  }
+  addEventListener("pageshow", (event) => event.persisted && renewFormIds());
+  document.addEventListener("click", (event) => {
+    if (event.target.closest?.("button")?.form?.method !== "post") return;
+    // After a quick answer, the second click of a double click hits the next page, and perhaps another row's button.
+    if (event.detail > 1) event.preventDefault();
+    else if (event.ctrlKey || event.metaKey || event.shiftKey) setTimeout(renewFormIds);
+  });
+})();
+
 // Offers to copy a new secret.
 (() => {
   const secret = document.querySelector(".secret");
-  if (!secret || !navigator.clipboard) return;
+  if (!secret) return;
+  // A reload sends this page's form again, and the server forgets a form after a day. It shows the secret for ten minutes.
+  setTimeout(() => history.replaceState(null, "", document.getElementById("done").href), 10 * 60 * 1000);
+  if (!navigator.clipboard) return;
   const copy = document.createElement("button");
   copy.textContent = "Copy";
   copy.addEventListener("click", () => {

@@ -64,7 +64,7 @@ const EXPIRED: Rule = Rule {
 pub(crate) const HELD: Rule = Rule {
     name: "held",
     title: "Held",
-    why: "Their receiver or their channel is held. A retry does not end the hold, so they wait for its release.",
+    why: "Their receiver or their channel is held. A retry does not end the hold, so they wait until it ends.",
     condition: "(exists (select from postrider.delivery_holds h where h.channel = d.channel and h.owner = d.owner)
                  or d.channel in (select c.name from postrider.channels c where c.held_since is not null))",
     check: None,

@@ -24,6 +24,7 @@ use tokio::time::{sleep, timeout};
 use super::Admin;
 use super::context::ActionRequest;
 use super::edit::secret::{self, NewSecret};
+use super::fields::build_query;
 use super::middleware::REQUEST_TIMEOUT;
 use super::problem::{PageError, retry_on_lock_timeout};
 use crate::queue::interval;
@@ -32,6 +33,9 @@ use crate::web::request_results::store_result;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A tab that stays open must not show a secret to the next person who reloads it.
 const MAX_SECRET_AGE: Duration = Duration::from_secs(10 * 60);
+
+/// Stands for the form's owner in a stored path. An owner can be an address, which `erase` would not find there.
+const OWNER_PLACEHOLDER: &str = "{owner}";
 
 /// The result of a form that was carried out. It is stored, so it holds no secret.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -42,6 +46,15 @@ pub(super) enum FormResult {
     Secret(NewSecret),
     /// A receiver was saved, and its test failed for this reason.
     NotTested(String),
+}
+
+impl FormResult {
+    fn with_replaced_path(self, from: &str, to: &str) -> Self {
+        match self {
+            Self::Page(path) => Self::Page(path.replace(from, to)),
+            other => other,
+        }
+    }
 }
 
 /// Marks the response to a request that has failed, but perhaps only after its commit.
@@ -97,11 +110,15 @@ async fn answer(
     handler: impl Future<Output = Response>,
 ) -> Result<Response, PageError> {
     let admin = &action.context.admin;
+    let owner = build_query(&[], &[("owner", action.form.get("owner").unwrap_or_default())]);
     while let Some(key) = &key
         && let Some(earlier) = retry_on_lock_timeout(|| key.reserve(admin)).await?
     {
-        match serde_json::from_str(&earlier.result) {
-            Ok(result) => return Ok(show(action, result, earlier.may_show_secret).await),
+        match serde_json::from_str::<FormResult>(&earlier.result) {
+            Ok(stored) => {
+                let result = stored.with_replaced_path(OWNER_PLACEHOLDER, &owner);
+                return Ok(show(action, result, earlier.may_show_secret).await);
+            }
             Err(_) if earlier.may_be_running => sleep(POLL_INTERVAL).await,
             Err(_) => return Err(PageError::ResultUnknown),
         }
@@ -110,8 +127,9 @@ async fn answer(
     let mut response = handler.await;
     let result = response.extensions_mut().remove::<FormResult>();
     let may_have_changed = response.extensions().get::<MayHaveChanged>().is_some();
+    let to_store = result.clone().map(|result| result.with_replaced_path(&owner, OWNER_PLACEHOLDER));
     if let Some(key) = key.filter(|_| !may_have_changed)
-        && let Err(error) = key.end_reservation(admin, result.as_ref()).await
+        && let Err(error) = key.end_reservation(admin, to_store.as_ref()).await
     {
         tracing::warn!(%error, "cannot store the result of a form of the admin page");
     }

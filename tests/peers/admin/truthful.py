@@ -41,11 +41,12 @@ class Operator(Visitor):
             self.browser.call("Browser.getVersion")
 
     def double_click(self, text: str) -> None:
+        """Two single clicks, because the page's script drops a second click that the browser counts as such."""
         point, before = self.find("button", text), self.browser.posts
         self.browser.js("window.left = true")
         self.press(point)
         self.wait_for(lambda: self.browser.posts == before + 1, "the first request")
-        self.press(point, count=2)
+        self.press(point)
         self.wait_for(lambda: self.browser.posts == before + 2, "the second request")
         self.browser.until(LOADED, f"the page behind {text}")
 
@@ -87,13 +88,14 @@ class Operator(Visitor):
         self.retry_cancelled_deliveries()
         self.search_after_showing_addresses()
         self.confirmation_ends_with_its_hold()
+        self.stop_mail_again_after_going_back()
         self.hold_a_person()
 
     def retry_at_a_held_endpoint(self) -> None:
         self.open("/deliveries")
         self.search("acme")
         self.click("button", "Retry all")
-        self.sees("Held: 3.", "wait for its release")
+        self.sees("Held: 3.", "wait until it ends")
         self.click("button", "Retry 3 deliveries")
         self.sees("3 of 3 retried", "A hold covered 3 of them")
 
@@ -120,6 +122,22 @@ class Operator(Visitor):
         self.lacks("All mail is stopped")
         self.reload()
         self.lacks("All mail is stopped")
+
+    def stop_mail_again_after_going_back(self) -> None:
+        self.open("/holds")
+        self.click("summary", "Stop all mail", loads=False)
+        self.browser.js("window.sent = 0; document.addEventListener('submit', () => window.sent++)")
+        self.press(self.find("button", "Stop all mail"), count=2)
+        assert self.browser.js("window.sent") == 0, "the second click of a double click on the page before"
+
+        self.click("button", "Stop all mail")
+        self.elsewhere("/holds", act="release-mail")
+        self.browser.js("history.back()")
+        self.browser.until("!location.search && document.readyState === 'complete'", "the page before")
+        self.browser.js("document.querySelector('[value=hold-mail]').closest('details').open = true")
+        self.click("button", "Stop all mail")
+        self.sees("All mail is stopped")
+        self.elsewhere("/holds", act="release-mail")
 
     def hold_a_person(self) -> None:
         self.open("/holds")

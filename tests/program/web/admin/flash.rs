@@ -55,7 +55,7 @@ async fn the_plan_of_a_retry_counts_the_deliveries_that_are_held() {
         "insert into postrider.delivery_holds (channel, owner, kind) values ('webhook', '{held}', 'automatic')"
     ))
     .await;
-    shows(&page.get("/confirm?act=retry-all").await, &["Held: 3.", "wait for its release"], &["sent again now"]);
+    shows(&page.get("/confirm?act=retry-all").await, &["Held: 3.", "wait until it ends"], &["sent again now"]);
     let told = page.run(&["deliveries", "retry", "--channel", "webhook", "--dry-run"]).await;
     shows(&format!("{}{}", told.stdout, told.stderr), &["Held: 3."], &[]);
 

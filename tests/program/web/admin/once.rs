@@ -62,7 +62,7 @@ async fn each_form_is_carried_out_once_although_two_replicas_get_it() {
     assert!(post(&format!("{ENDPOINT}/remove"), &[owner]).await.ends_with("done=removed"));
 
     let stored = page.sql("select r::text from postrider.api_requests r").await.concat();
-    shows(&stored, &[id], &["whsec_", "t0ken", "ada@"]);
+    shows(&stored, &[id], &["whsec_", "t0ken", "ada@", "owner="]);
 }
 
 #[tokio::test]
