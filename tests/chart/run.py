@@ -241,7 +241,7 @@ class Scenario:
         request = self.send_webhook("us", "eu")
         assert request.is_signed_with(self.secrets["eu"])
         assert request.headers["authorization"] == "Bearer token-of-the-customer"
-        (moved,) = json.loads(us.execute("webhooks", "list", "--customer", "eu", "--json"))
+        (moved,) = json.loads(us.execute("webhooks", "list", "--name", "eu", "--json"))
         assert (moved["id"], moved["per_second"]) == (endpoint, 7)
         assert [token["name"] for token in json.loads(us.execute("tokens", "list", "--json"))] == ["portal"]
 
