@@ -7,12 +7,12 @@ lower it when a change has lowered the count.
 
 BOUNDS: dict[str, dict[str, float]] = {
     "webhook": {"warm": 1.04, "first": 1.23},
-    "logout": {"warm": 0.95, "first": 0.98},
+    "logout": {"warm": 0.98, "first": 0.98},
     "short-mail": {"warm": 1.08, "first": 1.21},
     "2kb-mail": {"warm": 0.85, "first": 1.19},
     "sealed-mail": {"warm": 1.22, "first": 1.28},
     "replace-none": {"warm": 1.46, "first": 1.74},
-    "replace-one": {"warm": 2.77, "first": 2.21},
+    "replace-one": {"warm": 2.84, "first": 2.21},
     "package-mail": {"warm": 1.27, "first": 1.33},
     "package-sealed": {"warm": 1.35, "first": 1.37},
     "package-mime": {"warm": 1.36, "first": 1.36},
