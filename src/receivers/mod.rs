@@ -20,7 +20,7 @@ mod find;
 mod known_customer;
 pub(crate) mod lifecycle;
 mod test_message;
-#[cfg(any(feature = "embed", feature = "http"))]
+#[cfg_attr(not(any(feature = "embed", feature = "http")), allow(dead_code))]
 pub(crate) mod third_party;
 
 use async_trait::async_trait;
