@@ -110,6 +110,7 @@ impl Primary {
 
     /// The server of a host's pool, with the options that the pool has at each moment, such as a new password. It takes
     /// no connection from the pool.
+    #[cfg_attr(not(feature = "embed"), allow(dead_code))]
     pub(crate) fn from_pool(pool: &PgPool) -> Self {
         Self { tracker: PrimaryTracker::from_pool(pool), follower: Some(Arc::default()), pool_owner: Arc::default() }
     }
