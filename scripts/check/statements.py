@@ -24,7 +24,8 @@ GAP: re.Pattern[str] = re.compile(r"\{\w*\}")
 NO_WORD: re.Pattern[str] = re.compile(r"--[^\n]*|(\b[eE])?'[^']*'|\b(true|false|null|epoch)\b")
 # These run inside a `do` block, which pg_stat_statements does not look into.
 BLOCKS: tuple[str, ...] = (
-    "table_locks.sql", "functions.sql", "script.sql", "functions.rs", "script.rs", "rules.rs", "transfer.sql",
+    "table_locks.sql", "functions.sql", "script.sql", "apply_missing.sql", "dependents.sql", "transfer.sql",
+    "functions.rs", "script.rs", "rules.rs",
 )
 
 
