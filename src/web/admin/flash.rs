@@ -82,10 +82,12 @@ pub(super) fn on_channel_page(code: &str, now: HoldState) -> Option<&'static str
             "Saved. This page lacks the webhook key, so it cannot show the secret. Read it on the command line or \
              through the API."
         }
-        "saved_without_secret" => "Saved, but the secret could not be read. `postrider webhooks secret` prints it.",
+        "saved_without_secret" => {
+            "Saved, but the secret could not be read. `postrider webhooks secret CUSTOMER` prints it."
+        }
         "secret_not_repeated" => {
-            "This form was carried out before, and its secret is no longer shown. `postrider webhooks secret` prints \
-             the current one."
+            "This form was carried out before, and its secret is no longer shown. \
+             `postrider webhooks secret CUSTOMER` prints the current one."
         }
         _ => return after_hold(code, now),
     })
