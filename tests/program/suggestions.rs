@@ -281,6 +281,7 @@ async fn each_command_that_a_message_suggests_works_as_printed() {
         ("CUSTOMER", "acme"),
         ("TIME", "3h"),
         ("NEW", &key),
+        ("KEY", &key),
         ("OLD", &key),
     ];
     for plain in suggested.iter().filter(|command| !command.contains('{')) {

@@ -83,11 +83,11 @@ pub(super) fn on_channel_page(code: &str, now: HoldState) -> Option<&'static str
              through the API."
         }
         "saved_without_secret" => {
-            "Saved, but the secret could not be read. `postrider webhooks secret CUSTOMER` prints it."
+            "Saved, but the secret could not be read. `postrider webhooks secret CUSTOMER --webhook-key KEY` prints it."
         }
         "secret_not_repeated" => {
             "This form was carried out before, and its secret is no longer shown. \
-             `postrider webhooks secret CUSTOMER` prints the current one."
+             `postrider webhooks secret CUSTOMER --webhook-key KEY` prints the current one."
         }
         _ => return after_hold(code, now),
     })
