@@ -1,4 +1,6 @@
 /** A transport for nodemailer. Nodemailer composes the message, and the transport records it. */
+import { subtle } from "node:crypto";
+import { setTimeout } from "node:timers/promises";
 import { SEND_COMPOSED } from "./recorder.js";
 /**
  * Returns a transport that records each message, sealed unless `seal` is false. `options` are the defaults of each
@@ -14,7 +16,7 @@ export function mailTransport(recorder, options = {}) {
     return {
         name: "Postrider",
         version: "1",
-        send: (mail, done) => void report(record(recorder, options, mail), done),
+        send: (mail, done) => void report(record(recorder, options, mail).catch(rethrowLater), done),
         verify,
     };
 }
@@ -34,6 +36,15 @@ async function record(recorder, options, mail) {
     const ids = await own[SEND_COMPOSED](composed.then((mime) => ({ ...rest, to: envelope.to, sender, mime })));
     const response = `Recorded as ${ids.join(", ")}`;
     return { ids, envelope, messageId, accepted: [...envelope.to], rejected: [], pending: [], response };
+}
+/**
+ * Auth.js hashes its token before it awaits the mail, so an earlier rejection is unhandled and ends the process. This
+ * hash waits behind that one in Node's thread pool, and the pause covers two threads that finish out of order.
+ */
+async function rethrowLater(error) {
+    await subtle.digest("SHA-256", new Uint8Array(1));
+    await setTimeout(50);
+    throw error;
 }
 /** Calls `done` once, also if it throws. */
 function report(work, done) {

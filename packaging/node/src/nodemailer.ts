@@ -1,5 +1,7 @@
 /** A transport for nodemailer. Nodemailer composes the message, and the transport records it. */
 
+import { subtle } from "node:crypto";
+import { setTimeout } from "node:timers/promises";
 import type { Connection } from "./drivers.js";
 import { type Mail, type Recorder, SEND_COMPOSED } from "./recorder.js";
 
@@ -64,7 +66,7 @@ export function mailTransport(recorder: Recorder, options: TransportOptions = {}
   return {
     name: "Postrider",
     version: "1",
-    send: (mail, done) => void report(record(recorder, options, mail), done),
+    send: (mail, done) => void report(record(recorder, options, mail).catch(rethrowLater), done),
     verify,
   };
 }
@@ -85,6 +87,16 @@ async function record(recorder: Recorder, options: TransportOptions, mail: Compo
   const ids = await own[SEND_COMPOSED](composed.then((mime) => ({ ...rest, to: envelope.to, sender, mime })));
   const response = `Recorded as ${ids.join(", ")}`;
   return { ids, envelope, messageId, accepted: [...envelope.to], rejected: [], pending: [], response };
+}
+
+/**
+ * Auth.js hashes its token before it awaits the mail, so an earlier rejection is unhandled and ends the process. This
+ * hash waits behind that one in Node's thread pool, and the pause covers two threads that finish out of order.
+ */
+async function rethrowLater(error: unknown): Promise<never> {
+  await subtle.digest("SHA-256", new Uint8Array(1));
+  await setTimeout(50);
+  throw error;
 }
 
 /** Calls `done` once, also if it throws. */

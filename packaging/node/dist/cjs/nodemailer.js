@@ -2,6 +2,8 @@
 /** A transport for nodemailer. Nodemailer composes the message, and the transport records it. */
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.mailTransport = mailTransport;
+const node_crypto_1 = require("node:crypto");
+const promises_1 = require("node:timers/promises");
 const recorder_js_1 = require("./recorder.js");
 /**
  * Returns a transport that records each message, sealed unless `seal` is false. `options` are the defaults of each
@@ -17,7 +19,7 @@ function mailTransport(recorder, options = {}) {
     return {
         name: "Postrider",
         version: "1",
-        send: (mail, done) => void report(record(recorder, options, mail), done),
+        send: (mail, done) => void report(record(recorder, options, mail).catch(rethrowLater), done),
         verify,
     };
 }
@@ -37,6 +39,15 @@ async function record(recorder, options, mail) {
     const ids = await own[recorder_js_1.SEND_COMPOSED](composed.then((mime) => ({ ...rest, to: envelope.to, sender, mime })));
     const response = `Recorded as ${ids.join(", ")}`;
     return { ids, envelope, messageId, accepted: [...envelope.to], rejected: [], pending: [], response };
+}
+/**
+ * Auth.js hashes its token before it awaits the mail, so an earlier rejection is unhandled and ends the process. This
+ * hash waits behind that one in Node's thread pool, and the pause covers two threads that finish out of order.
+ */
+async function rethrowLater(error) {
+    await node_crypto_1.subtle.digest("SHA-256", new Uint8Array(1));
+    await (0, promises_1.setTimeout)(50);
+    throw error;
 }
 /** Calls `done` once, also if it throws. */
 function report(work, done) {

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, describe, test } from "node:test";
+import { setTimeout } from "node:timers/promises";
 import { Auth, skipCSRFCheck } from "@auth/core";
 import type { Adapter, VerificationToken } from "@auth/core/adapters";
 import Nodemailer from "@auth/core/providers/nodemailer";
@@ -156,6 +157,11 @@ test("Auth.js logs a refused mail, without its link", async (context) => {
   const config = { providers, adapter, secret: "made up", basePath: "/auth", trustHost: true, skipCSRFCheck } as const;
   const body = new URLSearchParams({ email: "refused@club.test" });
   const request = new Request("http://shop.test/auth/signin/nodemailer", { method: "POST", body });
+  // Auth.js hashes its token before it awaits the mail, and on a busy machine the refusal is quicker than the hash.
+  const digest = crypto.subtle.digest.bind(crypto.subtle);
+  context.mock.method(crypto.subtle, "digest", (name: string, data: Uint8Array<ArrayBuffer>) =>
+    setTimeout(200).then(() => digest(name, data)),
+  );
   const write = context.mock.method(process.stderr, "write", () => true);
   await Auth(request, { ...config, session: { strategy: "jwt" } });
   const log = write.mock.calls.map((call) => call.arguments[0]).join("");
