@@ -23,6 +23,8 @@ const BEGIN_SQL: &str = "begin; set local synchronous_commit to default";
 #[derive(Debug)]
 pub(crate) struct SharedPool {
     pub(crate) pool: PgPool,
+    /// The pool follows it only while it lives.
+    _primary: Primary,
     customer_locks: KeyedMutex,
     /// The free one serves the check of tokens, and operators.
     customer_permits: Arc<Semaphore>,
@@ -41,6 +43,7 @@ impl SharedPool {
     pub(super) fn new(primary: &Primary) -> Self {
         Self {
             pool: queue::pool_with_short_idle_transactions(primary, STATEMENT_TIMEOUT, MAX_CONNECTIONS),
+            _primary: primary.clone(),
             customer_locks: KeyedMutex::default(),
             customer_permits: Arc::new(Semaphore::new(MAX_CONNECTIONS as usize - 1)),
         }

@@ -100,7 +100,10 @@ impl PrimaryTracker {
     pub(super) async fn follow(&self, pools: &TrackedPools) {
         let refreshing = async {
             loop {
-                pools.refresh_connect_options(self);
+                match self.source_pool {
+                    Some(_) => pools.refresh_connect_options(self),
+                    None => pools.forget_certificates(),
+                }
                 sleep(OPTIONS_REFRESH_INTERVAL).await;
             }
         };

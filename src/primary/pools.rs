@@ -15,6 +15,7 @@ use tokio::time::{sleep, timeout};
 
 use super::follow::PrimaryTracker;
 use super::search::{PROBE_INTERVAL, check_is_primary};
+use super::tls::prepare_tls;
 use crate::model::mutex::IgnorePoison;
 
 /// An idle connection that does not answer in this time is replaced.
@@ -104,6 +105,18 @@ impl TrackedPools {
     /// Gives new connections the current options of `tracker`.
     pub(super) fn refresh_connect_options(&self, tracker: &PrimaryTracker) {
         self.lock_open_pools().iter().for_each(|(pool, adapt, _)| pool.set_connect_options(adapt(tracker.options())));
+    }
+
+    /// Makes each pool read its certificate files again. It keeps its other options, because a host may have given it a
+    /// new password.
+    pub(super) fn forget_certificates(&self) {
+        for (pool, ..) in self.lock_open_pools().iter() {
+            let current = pool.connect_options();
+            let renewed = prepare_tls(current.as_ref().clone());
+            if Arc::ptr_eq(&current, &pool.connect_options()) {
+                pool.set_connect_options(renewed);
+            }
+        }
     }
 
     /// Leads new connections to `host`, calls `publish`, and closes the idle connections.

@@ -136,6 +136,8 @@ pub struct Admin(Arc<AdminInner>);
 
 struct AdminInner {
     pool: PgPool,
+    /// The pool follows it only while it lives.
+    _primary: Primary,
     authenticator: Box<Authenticator>,
     subsystem: Option<Subsystem>,
     policy: AddressPolicy,
@@ -184,6 +186,7 @@ impl Admin {
     ) -> Result<Self, BrokenTemplate> {
         Ok(Self(Arc::new(AdminInner {
             pool: pool_with_short_idle_transactions(primary, STATEMENT_TIMEOUT, MAX_CONNECTIONS),
+            _primary: primary.clone(),
             authenticator: Box::new(who),
             subsystem: None,
             policy: AddressPolicy::default(),

@@ -73,8 +73,12 @@ async fn a_renewed_certificate_file_is_read_without_a_restart() {
     let pool = primary.pool(PgPoolOptions::new());
     assert!(pool.acquire().await.is_err());
 
+    pool.set_connect_options(primary.options().application_name("set by the host"));
+    assert!(pool.acquire().await.is_err());
+
     std::fs::copy(ca.path(), former.path()).unwrap();
     eventually(TIMEOUT, "the pool trusts the new root", async || pool.acquire().await.is_ok()).await;
+    assert_eq!(pool.connect_options().get_application_name(), Some("set by the host"));
 }
 
 #[tokio::test]
