@@ -267,7 +267,8 @@ impl Provisioner<'_> {
         }
 
         // An error of the destination shows that a request has named the subject already. It also stands for the POST
-        // of a replica of 0.11.0, which notes none. A crash does not count, because each would then tell of strangers.
+        // of a replica of 0.11.0, which notes none. A crash or a failed connection does not count, because each would
+        // then tell of strangers. So a POST of 0.11.0 whose connection broke is missed, unless a retry has noted it.
         let reading = self.reads.with_own_statements(async |connection| {
             has_reached_destination(connection, self.destination.id, desired.subject).await
         });

@@ -161,7 +161,7 @@ channel_kinds! {
         "the account at the mail provider may only send test mail; verify your own domain there, and have the \
          account approved";
     ACCOUNT_SUSPENDED = "account_suspended" in [Mail]: Peer [Refusal, AnyMessage],
-        "the mail provider has stopped the account or its key; its dashboard says why";
+        "the mail provider has stopped the account or its key; the provider's dashboard says why";
     ACCOUNT_WITHOUT_CREDIT = "account_without_credit" in [Mail]: Peer [Refusal, AnyMessage],
         "the account at the mail provider has no credit left; buy more there";
     API_STREAM_UNKNOWN = "api_stream_unknown" in [Mail]: Peer [Refusal],

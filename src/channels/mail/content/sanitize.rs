@@ -16,7 +16,7 @@ pub(super) fn clean_line(text: &str) -> String {
     collapse_whitespace(kept_chars(text).into_iter())
 }
 
-/// For a link or a part of one, in which a mark of direction would change the address.
+/// Cleans a link or a part of one. A mark of direction would change the address.
 pub(super) fn without_invisible(text: &str) -> String {
     text.replace(is_invisible, "")
 }
@@ -88,7 +88,7 @@ fn end_of_run(start: char) -> Option<char> {
     }
 }
 
-/// Begins a run in which even letters can read backwards.
+/// An override can make even letters read backwards.
 fn is_override(c: char) -> bool {
     matches!(c, '\u{202d}' | '\u{202e}')
 }

@@ -25,7 +25,7 @@ pub(super) fn find_links(line: &str) -> impl Iterator<Item = Range<usize>> {
 /// Whether the punctuation at the end of `word` may stand inside a file's name, as in `Q1、Q2.pdf`.
 fn may_continue(word: &str, rest: &str) -> bool {
     let next_word = rest.split(ends_word).next().unwrap_or_default();
-    !word.ends_with(char::is_whitespace)
+    word.ends_with(['、', '，', '．', '：', '；'])
         && next_word.starts_with(|c: char| c.is_ascii_alphanumeric())
         && !next_word.contains("://")
 }
@@ -86,6 +86,8 @@ mod tests {
             "«{}»",
             "{}…",
             "詳細は{}。次に",
+            "詳細は{}。10月1日から",
+            "（{}）2027年",
             "「{}」を",
             "ראו \u{2066}{}\u{2069}.",
             "{}، ثم",

@@ -97,7 +97,7 @@ pub struct Problem {
     #[serde(skip)]
     pub(crate) owners: usize,
     /// When this trouble began. Unlike `since`, it leaves out an earlier wait for a mailbox, and covers the
-    /// deliveries that they have replaced.
+    /// deliveries that these have replaced.
     #[serde(skip)]
     pub(crate) began_at: DateTime<Utc>,
     /// The last time that a delivery failed, or that one began to fail.
