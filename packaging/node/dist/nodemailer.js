@@ -2,6 +2,8 @@
 import { subtle } from "node:crypto";
 import { setTimeout } from "node:timers/promises";
 import { SEND_COMPOSED } from "./recorder.js";
+/** Taken at the start, so that the fake timers of a host's test cannot stop it. */
+const pause = setTimeout;
 /**
  * Returns a transport that records each message, sealed unless `seal` is false. `options` are the defaults of each
  * message's property `postrider`. Nodemailer's type refuses that property in a literal argument, so keep the message in
@@ -43,7 +45,7 @@ async function record(recorder, options, mail) {
  */
 async function rethrowLater(error) {
     await subtle.digest("SHA-256", new Uint8Array(1));
-    await setTimeout(50);
+    await pause(50);
     throw error;
 }
 /** Calls `done` once, also if it throws. */

@@ -5,6 +5,9 @@ import { setTimeout } from "node:timers/promises";
 import type { Connection } from "./drivers.js";
 import { type Mail, type Recorder, SEND_COMPOSED } from "./recorder.js";
 
+/** Taken at the start, so that the fake timers of a host's test cannot stop it. */
+const pause = setTimeout;
+
 /** The arguments of `sendMail` that a message of nodemailer has no place for. */
 export type TransportOptions = Pick<
   Mail,
@@ -95,7 +98,7 @@ async function record(recorder: Recorder, options: TransportOptions, mail: Compo
  */
 async function rethrowLater(error: unknown): Promise<never> {
   await subtle.digest("SHA-256", new Uint8Array(1));
-  await setTimeout(50);
+  await pause(50);
   throw error;
 }
 

@@ -5,6 +5,8 @@ exports.mailTransport = mailTransport;
 const node_crypto_1 = require("node:crypto");
 const promises_1 = require("node:timers/promises");
 const recorder_js_1 = require("./recorder.js");
+/** Taken at the start, so that the fake timers of a host's test cannot stop it. */
+const pause = promises_1.setTimeout;
 /**
  * Returns a transport that records each message, sealed unless `seal` is false. `options` are the defaults of each
  * message's property `postrider`. Nodemailer's type refuses that property in a literal argument, so keep the message in
@@ -46,7 +48,7 @@ async function record(recorder, options, mail) {
  */
 async function rethrowLater(error) {
     await node_crypto_1.subtle.digest("SHA-256", new Uint8Array(1));
-    await (0, promises_1.setTimeout)(50);
+    await pause(50);
     throw error;
 }
 /** Calls `done` once, also if it throws. */

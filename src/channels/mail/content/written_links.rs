@@ -25,7 +25,7 @@ pub(super) fn find_links(line: &str) -> impl Iterator<Item = Range<usize>> {
 /// Whether the punctuation at the end of `word` may stand inside a file's name, as in `Q1、Q2.pdf`.
 fn may_continue(word: &str, rest: &str) -> bool {
     let next_word = rest.split(ends_word).next().unwrap_or_default();
-    word.ends_with(['、', '，', '．', '：', '；'])
+    word.ends_with(['、', '，', '．', '：', '；', '？'])
         && next_word.starts_with(|c: char| c.is_ascii_alphanumeric())
         && !next_word.contains("://")
 }
@@ -116,6 +116,7 @@ mod tests {
             "https://a.example/a)b",
             "https://a.example/page(in English)",
             "https://a.example/Q1、Q2.pdf",
+            "https://a.example/form？id=3",
             "https://a.example/x,https://b.example/y",
             "https://a.example/wiki/L’Express",
             "https://a.example/wiki/1939–45",
