@@ -9,10 +9,9 @@ use super::{IDENTITY_SCHEMA, QUEUE_SCHEMA};
 use crate::local::postgres::{Binaries, Options, PrivatePostgres};
 
 /// Released migrations that break a rule. The first three are older than any release, so they meet only empty tables.
-/// The others read the registered receivers under their lock, or change a type that no release used yet. This list
-/// never grows.
-const EXEMPT_MIGRATIONS: [&str; 8] =
-    ["queue 5", "queue 7", "identity 2", "queue 28", "queue 36", "identity 8", "identity 9", "identity 12"];
+/// The others read the registered receivers under their lock. This list never grows.
+const EXEMPT_MIGRATIONS: [&str; 7] =
+    ["queue 5", "queue 7", "identity 2", "queue 28", "identity 8", "identity 9", "identity 12"];
 
 /// This migration changes only deliveries that 0.1.0 has parked. The hosts of such a database stop for its upgrade.
 const UNPARKING: &str = "queue 64 locks rows of deliveries";
@@ -20,23 +19,23 @@ const UNPARKING: &str = "queue 64 locks rows of deliveries";
 /// Notes the tables that exist, and the locks that the plan has taken on them.
 const SNAPSHOT_TABLES_SQL: &str = "
     create temporary table before on commit drop as
-    select c.oid, c.relname::text as name, c.relkind = 'c' as is_type, pg_stat_get_xact_numscans(c.oid) as scans,
+    select c.oid, c.relname::text as name, pg_stat_get_xact_numscans(c.oid) as scans,
            exists (select from pg_locks l where l.relation = c.oid and l.mode = 'AccessExclusiveLock') as is_locked,
            current_setting('lock_timeout') as lock_timeout
       from pg_class c
-     where c.relkind in ('r', 'c') and c.relnamespace::regnamespace::text like 'postrider%'";
+     where c.relkind = 'r' and c.relnamespace::regnamespace::text like 'postrider%'";
 
 /// `compatibility` has one row, which no login uses. No login locks the rows of holds, lanes, postponed ends or
 /// destinations.
 const BROKEN_RULES_SQL: &str = "
     with locks as (
-        select b.name, b.is_type, b.is_locked, l.mode
+        select b.name, b.is_locked, l.mode
           from pg_locks l
           left join pg_index i on i.indexrelid = l.relation
           join before b on b.oid = coalesce(i.indrelid, l.relation)
          where l.pid = pg_backend_pid() and (i.indrelid is null or l.mode = 'AccessExclusiveLock')),
     logins as (select exists (select from before where is_locked) as wait)
-    select format(case when is_type then 'changes %s before the functions' else 'locks %s out of turn' end, name)
+    select 'locks ' || name || ' out of turn'
       from locks, logins
      where not is_locked and mode not in ('AccessShareLock', 'RowShareLock', 'RowExclusiveLock')
        and (mode <> 'ShareUpdateExclusiveLock' or logins.wait)
@@ -75,8 +74,7 @@ async fn apply_and_list_broken_rules(connection: &mut PgConnection, text: &str) 
 }
 
 /// Migrations that the rules must refuse, with the rule that each breaks.
-const HARMFUL_MIGRATIONS: [(&str, &str); 10] = [
-    ("alter type postrider.new_delivery add attribute a text", "changes new_delivery before the functions"),
+const HARMFUL_MIGRATIONS: [(&str, &str); 9] = [
     ("alter table postrider.deliveries add column a float default random()", "reads deliveries while logins wait"),
     ("alter table postrider.deliveries add check (attempt < 9999)", "reads deliveries while logins wait"),
     ("alter table postrider.events add unique (kind, id)", "reads events while logins wait"),

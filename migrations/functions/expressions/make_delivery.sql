@@ -2,7 +2,6 @@
 --
 -- PostgreSQL stores this expression parsed, and fills a field that the type gains later with null. So hosts go on recording
 -- between a migration and the new functions. The same cast in PL/pgSQL would fail.
-do $$ begin alter type postrider.new_delivery add attribute ages_from_due boolean; exception when duplicate_column then null; end $$;
 create or replace function postrider.make_delivery(
     id           uuid,
     channel      text,

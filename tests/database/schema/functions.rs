@@ -10,7 +10,7 @@ use sqlx::{AssertSqlSafe, PgConnection};
 use crate::schema::migrations::sources;
 
 /// The revision in `src/model/functions.rs`, and the start of a digest of the functions that it stands for.
-const REVISION: (i32, &str) = (26, "1f02c083");
+const REVISION: (i32, &str) = (27, "20700d22");
 
 const REPLACED: &str = "create or replace function postrider.new_id() returns uuid language sql as 'select null::uuid'";
 
@@ -44,6 +44,14 @@ async fn every_function_of_a_migrated_database_has_the_text_of_its_file() {
         REVISION,
         "a function has changed: raise the revision in src/model/functions.rs, then note it here with the new digest"
     );
+}
+
+/// "Add a column" in src/queue/README.md has the reason.
+#[test]
+fn no_type_changes_in_the_commit_of_the_functions() {
+    for (path, text) in sources("migrations/functions") {
+        assert!(!text.contains("alter type"), "{path} changes a type; move that to a migration");
+    }
 }
 
 #[tokio::test]

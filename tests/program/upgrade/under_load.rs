@@ -65,8 +65,8 @@ async fn host(database: &TestDatabase) -> Logins {
     let connection = &mut database.connect().await;
     role::create(connection).await;
     sqlx::raw_sql(AssertSqlSafe(role::grants_of_the_manual(role::NAME))).execute(&mut *connection).await.unwrap();
-    // The upgrade of 0.2.0 and older replaces the functions with others, so hosts that call them must stop.
-    let has_functions = "select to_regproc('postrider.record_deliveries') is not null";
+    // The functions of 0.3.0 and older do not survive the upgrade, so hosts that call them must stop.
+    let has_functions = "select to_regproc('postrider.make_delivery') is not null";
     let mut logins = vec![IN_RUST.to_vec()];
     if sqlx::query_scalar(has_functions).fetch_one(&mut *connection).await.unwrap() {
         let endpoints = "insert into postrider.webhook_endpoints (id, owner, url, event_types, is_ordered)
