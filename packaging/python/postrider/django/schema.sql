@@ -1625,6 +1625,18 @@ $text$),
 $text$create index events_of_ended_access on postrider.events ((payload ->> 'account_id')) where kind = 'access_ended';
 $text$),
 
+(0, 'postrider.queue_migrations', true, -67, $text$ages from due$text$,
+'f67074fb6fa5748c86521c8513d4b1478e5bc4182b7a7bdec63718be4037e32d946c09aa4a3cb179124ddf380c2a7e19',
+'{}'::text[],
+$text$do $$
+begin
+    alter type postrider.new_delivery add attribute ages_from_due boolean;
+exception when duplicate_column then
+    null;
+end
+$$;
+$text$),
+
 (1, 'postrider.identity_migrations', true, 1, $text$reference domain$text$,
 '5796cbcf235ba9594990953f850dfad4f72c58df25abf8cbf9eb7e83d09b8381b6ad8c3a2422d5d3ed27ab5ffa4c662d',
 '{postrider_identity.accounts,postrider_identity.oidc_clients,postrider_identity.sessions,postrider_identity.sessions,postrider_identity.oidc_clients,postrider_identity.oidc_authorization_codes,postrider_identity.oidc_authorization_codes,postrider_identity.sessions}'::text[],
@@ -2497,7 +2509,7 @@ $text$)
     end loop;
 
     if newer is not null then
-        if missing <> '[]' or (select c.oldest_migration from postrider.compatibility c) > 66 then
+        if missing <> '[]' or (select c.oldest_migration from postrider.compatibility c) > 67 then
             raise exception 'postrider: a newer release has migrated the database (%): use that release', newer;
         end if;
     end if;
@@ -2671,7 +2683,7 @@ declare
     one       record;
     holder    record;
 begin
-if to_regclass('postrider.queue_migrations') is not null and (select queue_functions from postrider.compatibility) < 26 then
+if to_regclass('postrider.queue_migrations') is not null and (select queue_functions from postrider.compatibility) < 27 then
 unrevised := unrevised || (select array['cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'detach_failure', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'enqueue_replacing_within', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'set_subject', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'sends_current_state', 'wake_channel', 'without_content'] from postrider.compatibility where queue_functions = 0);
 
 execute $text$-- Cancels the unfinished ones among the deliveries `ids`: the only statement that does, for Rust and for SQL. The reason, if
@@ -6109,7 +6121,6 @@ execute $text$-- The only place that lists the fields of a new_delivery by posit
 --
 -- PostgreSQL stores this expression parsed, and fills a field that the type gains later with null. So hosts go on recording
 -- between a migration and the new functions. The same cast in PL/pgSQL would fail.
-do $$ begin alter type postrider.new_delivery add attribute ages_from_due boolean; exception when duplicate_column then null; end $$;
 create or replace function postrider.make_delivery(
     id           uuid,
     channel      text,
@@ -6188,9 +6199,9 @@ return jsonb_set(payload, '{message}', case
     else jsonb_set((payload -> 'message') - 'notice', '{template}', payload #> '{message,notice,content}') end);
 $text$;
 
-update postrider.compatibility set queue_functions = 26;
+update postrider.compatibility set queue_functions = 27;
 end if;
-if to_regclass('postrider.identity_migrations') is not null and (select identity_functions from postrider.compatibility) < 26 then
+if to_regclass('postrider.identity_migrations') is not null and (select identity_functions from postrider.compatibility) < 27 then
 unrevised := unrevised || (select array['erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'scim_destinations_of', 'send_email', 'set_announcements', 'tell_streams', 'wants_announcements'] from postrider.compatibility where identity_functions = 0);
 
 execute $text$-- The part of postrider.erase that needs the identity schema. It purges `account` and the account that has verified `mailbox`,
@@ -7092,7 +7103,7 @@ end
 $$;
 $text$;
 
-update postrider.compatibility set identity_functions = 26;
+update postrider.compatibility set identity_functions = 27;
 end if;
 
 declare
