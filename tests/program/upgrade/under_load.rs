@@ -107,6 +107,22 @@ async fn no_login_notices_an_upgrade() {
     }
 }
 
+/// An interrupted `migrate` can leave the old functions on the new type for long.
+#[tokio::test]
+async fn the_functions_of_0_11_0_record_after_their_type_has_gained_a_field() {
+    let database = dump::restore(&support::releases::file("0.11.0", ".sql.gz"), 1).await;
+    let logins = host(&database).await;
+    logins.until_all_sessions_work().await;
+
+    database.execute(include_str!("../../../migrations/queue/0067_ages_from_due.sql")).await;
+    logins.until_all_sessions_work().await;
+    let verdict = logins.stop().await;
+    assert_eq!(verdict.broken(Rule::TransactionFailed), 0, "{verdict}");
+
+    let new_session = &mut database.connect().await;
+    InTurn(vec![vec![WEBHOOK, SIGNAL, LOGOUT]]).record(new_session, 0).await.unwrap();
+}
+
 /// Logins wait for the whole of it, so only the other two rules hold.
 #[tokio::test]
 #[ignore = "slow: make test-long"]

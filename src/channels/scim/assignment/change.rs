@@ -20,7 +20,7 @@ use crate::receivers::{AccessChange, ReceiverError};
 
 /// The newest queue migration of 0.11.0, which knows no assignments.
 const MIGRATION_BEFORE_ASSIGNMENTS: i64 = 59;
-/// The newest queue migration of the first release that does.
+/// A queue migration that only the releases with assignments have.
 const MIGRATION_WITH_ASSIGNMENTS: i64 = 66;
 
 /// The subjects that a destination should get.
