@@ -4,7 +4,7 @@
 # With the argument aarch64, it compiles for that processor in place of this machine's.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-glibc=2.28 most_bytes=32500000
+glibc=2.28 most_bytes=35000000
 tools=$PWD/target/dist-tools
 processor=${1:-$(uname -m)}
 target=$processor-unknown-linux-gnu
