@@ -61,6 +61,11 @@ EXCEPTED: list[Excepted] = [
             ("python_django.py", '(({}, refusal), ({"POSTRIDER_SEAL_KEY": None}, "no key to seal"))', NO_KEY),
         ],
     ),
+    Excepted(
+        ["stage.py: add_receivers"],
+        "The program no longer takes --owner for --customer. The packages do not use that flag.",
+        [("stage.py", '"add", "--owner", "42"', '"add", "--customer", "42"')],
+    ),
 ]
 
 
