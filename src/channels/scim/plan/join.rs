@@ -107,6 +107,8 @@ fn refusal(Situation { desired, known, tried, .. }: &Situation<'_>) -> Outcome {
         let outcome = if is_unfound { Outcome::retry(Reason::NoTarget) } else { reply.outcome };
         (outcome, (is_refusal(outcome), reply.answer.is_about_form()))
     };
+    // A 404 to PATCH may be a proxy's, so it counts before a refusal of PUT. If the destination always answers so, a
+    // refused joiner is retried until the maximum age.
     let first = open.map(judge).min_by_key(|(_, rank)| *rank);
     first.map_or(Outcome::failed(Reason::declared(&UNPROVEN_LINK)), |(outcome, _)| outcome)
 }

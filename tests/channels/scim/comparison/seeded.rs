@@ -246,6 +246,15 @@ impl Destination {
     }
 }
 
+/// Where PATCH gets 404, a join that PUT refuses is retried instead of failing, because that 404 may be a proxy's.
+async fn wait_until_only_a_sync_helps(world: &ScimFixture) {
+    let pending = world.try_settled_or_blocked().await.err().unwrap_or_default();
+    assert!(
+        pending.iter().all(|one| one.starts_with("patch is declared and not found group")),
+        "still pending: {pending:?}"
+    );
+}
+
 async fn run(seed: u64, servers: Vec<(&'static str, Server)>, directory: Arc<dyn ProvisioningDirectory>) {
     println!("seed {seed}");
     let (world, mut host, mut destinations) = (ScimFixture::new().await, Host::default(), Vec::new());
@@ -262,7 +271,7 @@ async fn run(seed: u64, servers: Vec<(&'static str, Server)>, directory: Arc<dyn
     host.populate(&world, rng).await;
     for _ in 0..sized(2, 4) {
         // A group fails if a new member was deleted at the destination, and its later changes wait for the sync.
-        world.settled_or_blocked().await;
+        wait_until_only_a_sync_helps(&world).await;
         for Destination { server, front, .. } in &destinations {
             for _ in 0..3 {
                 server.tamper(tampering).await;
@@ -276,7 +285,7 @@ async fn run(seed: u64, servers: Vec<(&'static str, Server)>, directory: Arc<dyn
             host.change(&world, rng, change).await;
         }
     }
-    world.settled_or_blocked().await;
+    wait_until_only_a_sync_helps(&world).await;
 
     let (scim, connection) = (world.channel_over(directory), &mut world.database.connect().await);
     let mut strangers = Vec::new();
@@ -316,7 +325,8 @@ async fn run(seed: u64, servers: Vec<(&'static str, Server)>, directory: Arc<dyn
             && profile.methods.contains(&"PATCH")
         {
             let lines = destination.front.lines();
-            assert!(lines.iter().all(|line| !line.starts_with("PUT")), "{context}: PUT erases others' attributes");
+            let has_put = lines.iter().any(|line| line.starts_with("PUT"));
+            assert!(!has_put, "{context}: PUT erases others' attributes: {lines:#?}");
         }
     }
     subsystem.shut_down().await;
