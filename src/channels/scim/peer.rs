@@ -332,7 +332,8 @@ impl ScimPeer<'_> {
     /// the same resource which follows at once. A second proof would exceed a low rate limit in every attempt.
     ///
     /// A 404 with a SCIM error is the destination's own, so it is not repeated, and stands even if a rate limit refuses
-    /// the probe. The probe is still sent, because some servers give such a 404 for each path below a wrong base URL.
+    /// the probe. The probe is still sent, because some servers give such a 404 for each path, such as below a wrong
+    /// base URL. A destination that has done so lately needs the whole proof.
     ///
     /// For a 404 without one, the destination's rate limit must allow four requests in a row. If an empty destination
     /// answers 404 to every query, a deletion is retried until it has a resource again. A load balancer that sends only
@@ -353,15 +354,21 @@ impl ScimPeer<'_> {
         if response.status() != 404 || response.is_empty_list() || is_proven {
             return Ok(response);
         }
+
         self.allow_time_for_proof();
-        let response = match (self.is_alive().await, response.is_scim_error()) {
-            (Ok(false), _) => {
+        let is_scim_error = response.is_scim_error();
+        let response = match self.is_alive().await {
+            Ok(false) => {
+                if is_scim_error {
+                    self.update_quirks(|quirks| quirks.had_outage_with_scim_404 = true);
+                }
                 return Err(Outcome::Retry { reason: Reason::Code(response.status), not_before: response.retry_after });
             }
-            (_, true) => response,
-            (Ok(true), false) => self.exchange(method, path, query, etag, body, selection).await?,
-            (Err(outcome), false) => return Err(outcome),
+            _ if is_scim_error && !self.quirks().had_outage_with_scim_404 => response,
+            Ok(true) => self.exchange(method, path, query, etag, body, selection).await?,
+            Err(outcome) => return Err(outcome),
         };
+
         if response.status() == 404 {
             *self.proven_missing.locked() = resource.map(str::to_owned);
         }

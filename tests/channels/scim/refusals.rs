@@ -94,19 +94,21 @@ async fn a_404_with_a_scim_error_is_not_asked_for_again() {
 }
 
 #[tokio::test]
-async fn a_scim_error_for_every_path_deletes_nobody() {
+async fn a_user_is_deleted_after_a_scim_error_for_every_path() {
     let site = Site::new(PLAIN).await;
     let ([.., eve], _) = site.staff().await;
-    site.take_up(|_, _| Some(reply("404 Not Found", SCIM_404)));
+
+    // The outage ends at the worst moment: between the second attempt's DELETE and its probe.
+    let mut deletions = 0;
+    site.take_up(move |request, _| {
+        let is_down = deletions < 2;
+        deletions += usize::from(request.method == "DELETE");
+        is_down.then(|| reply("404 Not Found", SCIM_404))
+    });
     site.world.purge(eve).await;
+    site.deliver().await;
 
-    let subsystem = site.world.start().await;
-    eventually(SOON, "it is retried", async || site.last_end().await == "pending 404").await;
-    site.take_up(|_, _| None);
-    site.world.settled().await;
-    subsystem.shut_down().await;
-
-    assert_eq!(site.mock.named("eve"), Value::Null);
+    assert_eq!((site.mock.named("eve"), site.last_end().await), (Value::Null, "succeeded".into()));
 }
 
 #[tokio::test]
