@@ -140,6 +140,7 @@ async fn concurrent_removals_from_two_groups_end_the_access_and_do_not_wait_for_
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn an_open_transaction_about_one_leaver_holds_up_no_other() {
     let site = two_tenants().await;
     call(&site, "remove_member('acme', 'id-ada'); remove_member('acme', 'id-uli')").await;
@@ -155,6 +156,7 @@ async fn an_open_transaction_about_one_leaver_holds_up_no_other() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn without_its_groups_a_destination_gets_nobody_even_if_their_ids_are_used_again() {
     let site = two_tenants().await;
     call(&site, "remove_group('acme'); remove_group('sales')").await;
@@ -206,6 +208,7 @@ async fn a_destination_that_had_everyone_keeps_only_the_members_and_can_get_ever
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_repair_disables_a_leaver_whom_the_destination_has_enabled_again() {
     let site = two_tenants().await;
     call(&site, "remove_member('acme', 'id-uli')").await;
@@ -218,6 +221,7 @@ async fn a_repair_disables_a_leaver_whom_the_destination_has_enabled_again() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_new_member_gets_the_name_that_a_leaver_has_given_up() {
     let site = two_tenants().await;
     call(&site, &format!("remove_member('acme', 'id-uli'); {}", person("uli", "ulrike"))).await;
@@ -230,6 +234,7 @@ async fn a_new_member_gets_the_name_that_a_leaver_has_given_up() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_leaver_whose_account_could_not_be_linked_is_still_disabled() {
     for leaving in ["remove_member('acme', 'id-eve')", "remove_account('id-eve')"] {
         let site = two_tenants().await;
@@ -343,6 +348,7 @@ async fn release_0_11_cannot_run_beside_an_assignment() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_change_between_a_leaving_and_a_rejoining_reaches_a_member_without_a_link() {
     let site = two_tenants().await;
     call(&site, "put_account('id-eve', 'eve', active => false); put_member('acme', 'id-eve')").await;

@@ -60,6 +60,7 @@ fn links_read_for(text: &str, plans: &[Value]) -> f64 {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn an_attempt_takes_four_statements_for_a_changed_user_and_five_for_a_new_one() {
     const USERS: usize = 60;
     let site = Imitated::new(PLAIN).await;

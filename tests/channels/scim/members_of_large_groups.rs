@@ -86,6 +86,7 @@ fn external_id(request: &Request) -> String {
 const MEMBERS: i32 = 10_000;
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_very_large_group_takes_less_than_20_mib() {
     let members = std::env::var("POSTRIDER_LARGE_GROUP").map_or(MEMBERS, |members| members.parse().unwrap());
     let mut empty = peak_memory(0, false).await;

@@ -209,6 +209,7 @@ async fn batches_return_if_a_member_was_accepted_between_the_refusal_and_the_rat
 /// A retry does not read so large a group, so only the refusals show that it is gone. Six writes lead to a single
 /// member, and the seventh is the probe.
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_rate_limit_does_not_keep_a_large_group_that_is_gone_from_being_created_again() {
     let site = rate_limited(7).await;
     let ((_, staff), world) = (site.staff().await, &site.world);
@@ -386,6 +387,7 @@ async fn a_group_is_renamed_by_patch_where_put_was_stored_unless_that_is_refused
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_destination_that_needs_put_gets_patch_again_only_if_it_knows_the_method() {
     for (head, is_about_method) in
         [("400 Bad Request", false), (NOT_FOUND, true), ("405 Method Not Allowed", true), ("422 Unprocessable", false)]

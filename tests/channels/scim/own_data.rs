@@ -104,6 +104,7 @@ async fn a_refused_removal_leads_to_no_whole_list_if_the_members_are_hidden() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_group_is_linked_by_its_name_only_if_it_has_no_foreign_member() {
     for (members, is_linked) in [(&["ada"][..], true), (&["ada", "guest"], false), (&["ben"], false)] {
         let site = Site::new(PLAIN).await;
@@ -201,6 +202,7 @@ async fn the_deletion_of_a_user_whose_creation_never_arrived_succeeds_after_the_
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_put_waits_until_a_read_or_a_search_shows_a_new_user() {
     for refuses_reads in [false, true] {
         let site = Site::new(WITHOUT_PATCH).await;

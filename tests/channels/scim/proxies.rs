@@ -42,6 +42,7 @@ fn is_retried_with_404(outcome: Outcome) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn leavers_lose_access_and_nothing_is_created_again_whenever_the_restart_ends() {
     for during in [0..1, 0..2, 0..4, 0..5, 1..3, 1..9] {
         let (site, restart) = behind_proxy(Profile { sets_members: false, ..PLAIN }).await;

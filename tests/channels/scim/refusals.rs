@@ -56,6 +56,7 @@ async fn a_refused_name_is_reported_by_its_first_refusal_and_holds_up_no_other_a
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_joiner_who_gets_500_or_403_holds_up_no_other() {
     for head in ["500 Internal Server Error", "403 Forbidden"] {
         let site = Site::new(PLAIN).await;
@@ -112,6 +113,7 @@ async fn a_user_is_deleted_after_a_scim_error_for_every_path() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn access_that_an_operator_lets_stay_fails_no_later_change_of_the_group() {
     for (is_cancelled, end) in [(true, "succeeded"), (false, "failed access_remains")] {
         let site = Site::new(PLAIN).await;

@@ -282,6 +282,7 @@ async fn a_group_that_is_too_large_to_compare_is_said_to_have_a_change_that_has_
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn every_view_says_that_a_backlog_was_not_checked_whole_and_names_a_leaver_behind_it() {
     let site = site_with(1, "user").await;
     let world = &site.world;

@@ -159,6 +159,7 @@ async fn an_attempt_in_flight_does_not_bring_back_a_link_whose_id_is_anothers_by
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn of_two_stored_links_to_one_id_only_the_owners_is_used() {
     for profile in [PLAIN, WITHOUT_EXTERNAL_IDS] {
         let Restored { site, bob, .. } = restored(profile).await;

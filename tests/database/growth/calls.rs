@@ -105,6 +105,7 @@ async fn cost_of(host: &mut PgConnection, statements: &str) -> i64 {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn removing_or_erasing_a_person_reads_no_rows_of_other_people() {
     const OTHERS: i64 = 600;
     for statistics in ["select", "analyze"] {

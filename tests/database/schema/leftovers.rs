@@ -65,6 +65,7 @@ async fn an_unused_function_stays_if_an_object_of_the_host_needs_it() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_view_that_prevents_the_upgrade_is_named_and_stays() {
     let views = [
         ("0.2.0", "select postrider.send_webhook('acme', 'invoice.paid', '{}')"),

@@ -98,6 +98,7 @@ async fn typed(connection: &mut PgConnection, text: &str) -> (Vec<String>, Vec<U
 
 /// The small size types a sample. `POSTRIDER_SEARCH_SEED` chooses other values, forms and pairs.
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn each_stored_value_and_each_pair_in_either_order_finds_the_delivery() {
     let seed: u64 = std::env::var("POSTRIDER_SEARCH_SEED").map_or(1, |seed| seed.parse().unwrap());
     let rng = &mut SeededRng::new(seed, 0);
@@ -123,6 +124,17 @@ async fn each_stored_value_and_each_pair_in_either_order_finds_the_delivery() {
         }
     }
     assert!(missed.is_empty(), "seed {seed} missed {}:\n{}", missed.len(), missed.join("\n"));
+}
+
+#[tokio::test]
+async fn an_id_as_a_list_shows_it_finds_only_its_delivery() {
+    let database = support::database().await;
+    let connection = &mut database.connect().await;
+    add_endpoint(connection, "acme", "https://acme.example/", "").await;
+    let id = send_webhook(connection, "acme", "order.paid", "7").await;
+    send_webhook(connection, "acme", "order.paid", "8").await;
+
+    assert_eq!(typed(connection, &ShortId::shown(id)).await.1, [id]);
 }
 
 #[tokio::test]

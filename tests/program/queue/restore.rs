@@ -277,6 +277,7 @@ async fn old_mail_neither_swallows_nor_holds_up_a_new_reset_to_the_same_person()
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn old_mail_in_a_copy_of_a_template_swallows_no_new_reset() {
     let mut site = RestoreFixture::production().await;
     site.mail("ada", ", dedup_key => 'reset'").await;
@@ -289,6 +290,7 @@ async fn old_mail_in_a_copy_of_a_template_swallows_no_new_reset() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_retry_leaves_the_old_mail_waiting_for_the_release_and_sends_the_new() {
     for is_template in [false, true] {
         let mut site = RestoreFixture::production().await;
@@ -332,6 +334,7 @@ async fn a_retry_leaves_the_old_mail_waiting_for_the_release_and_sends_the_new()
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn mail_that_was_cancelled_while_it_was_set_aside_is_sent_by_a_retry_after_the_release() {
     let mut site = RestoreFixture::production().await;
     site.restore().await;
@@ -471,6 +474,7 @@ async fn migrate_holds_a_large_backlog_in_a_way_that_the_last_release_obeys() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_copy_of_a_held_copy_is_held_and_one_release_is_enough() {
     let mut site = RestoreFixture::production().await;
     site.restore().await;
@@ -524,6 +528,7 @@ async fn a_copy_of_a_used_template_is_held_with_the_channels_that_are_declared_l
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_restore_that_gets_the_same_oids_by_chance_is_held() {
     let site = RestoreFixture::production().await;
     let from_a_busier_server = "update postrider.channels set marked_by = (marked_by::text::bigint + 1e9)::text::xid8";
@@ -537,6 +542,7 @@ async fn a_restore_that_gets_the_same_oids_by_chance_is_held() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn vacuum_full_and_a_template_that_no_sender_has_used_need_no_operator() {
     let site = RestoreFixture::production().await;
     site.database().execute("vacuum full postrider.deliveries, postrider.channels").await;
@@ -557,6 +563,7 @@ async fn vacuum_full_and_a_template_that_no_sender_has_used_need_no_operator() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn dev_catches_the_mail_of_a_held_copy_and_the_next_real_sender_holds_it_again() {
     let mut site = RestoreFixture::production().await;
     site.site.send("acme", "invoice.paid", json!({})).await;
@@ -581,6 +588,7 @@ async fn dev_catches_the_mail_of_a_held_copy_and_the_next_real_sender_holds_it_a
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn the_testing_kit_delivers_from_a_held_copy_and_leaves_it_a_copy() {
     let mut site = RestoreFixture::production().await;
     site.restore().await;

@@ -41,6 +41,7 @@ pub async fn store(connection: &mut PgConnection) {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn the_large_and_bulk_mail_of_an_earlier_release_arrives_whole_and_a_replaced_one_does_not() {
     for (release, file) in dumps_since("0.3.0") {
         let world = UpgradeFixture::new(Mood::Well).await;

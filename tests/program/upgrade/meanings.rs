@@ -50,6 +50,7 @@ impl SettingsFixture {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_reminder_is_refused_only_by_its_own_maximum_age() {
     let (site, reminder) = (SettingsFixture::new().await, "'Trial ends', 'Hello', delay => '7 days'");
     site.record(1, reminder).await.unwrap();

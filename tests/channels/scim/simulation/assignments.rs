@@ -194,6 +194,7 @@ async fn play(stage: &mut Stage, seed: u64) -> (Vec<String>, usize) {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn access_follows_the_assigned_groups_and_no_request_tells_of_a_stranger() {
     let mut stage = Stage::new().await;
     let mut failed = Vec::new();

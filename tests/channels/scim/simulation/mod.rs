@@ -3,6 +3,7 @@
 //!
 //! `SCIM_SEEDS=0..500` runs other seeds. `SCIM_SEEDS=17` prints that seed's journal, and `SCIM_SHRINK=yes` first drops
 //! each step and quirk that its first violation does not need. `SCIM_SHRINK=LockedOut` chooses the violation.
+//! The seeded tests are slow, so `cargo test` needs `-- --ignored` for them.
 
 mod assignments;
 mod clock;
@@ -63,6 +64,7 @@ async fn shrink(stage: &mut Stage, mut story: Story, kind: &str) -> Story {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn each_leaver_loses_access_or_is_named_and_nobody_else_is_harmed() {
     let seeds = seeds();
     let mut stage = Stage::new().await;

@@ -104,6 +104,7 @@ async fn a_join_that_a_restart_of_the_database_interrupts_can_be_undone() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn changes_of_a_large_group_that_a_crash_interrupts_can_be_undone() {
     let crash = Interrupt(Interruption::Crash, 0);
     let joiner_leaves = [crash, Host(Join("cyd", "millers")), Pass(0), Host(Leave("cyd", "millers")), Pass(300)];

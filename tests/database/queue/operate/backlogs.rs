@@ -45,6 +45,7 @@ async fn assert_linear(status: &str, work: impl AsyncFn(&mut PgConnection) -> u6
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn making_a_backlog_due_is_linear() {
     assert_linear("pending", async |connection| {
         queue::make_all_due(connection, &name("webhook"), None, Waiting::All, &operator()).await.unwrap()
@@ -53,6 +54,7 @@ async fn making_a_backlog_due_is_linear() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn replaying_the_failures_of_an_endpoint_is_linear() {
     assert_linear("failed", async |connection| {
         replay_refused(connection, EndpointId(ENDPOINT), Period::default(), &operator()).await.unwrap() as u64
@@ -61,6 +63,7 @@ async fn replaying_the_failures_of_an_endpoint_is_linear() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn cancelling_a_backlog_is_linear() {
     assert_linear("pending", async |connection| {
         let selected = queue::select(connection, &Filter::default(), &[Status::Pending], 10_000).await.unwrap();
@@ -74,6 +77,7 @@ async fn cancelling_a_backlog_is_linear() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn moving_a_backlog_is_linear() {
     assert_linear("pending", async |connection| {
         let channels = (&name("webhook"), &name("other"));

@@ -122,6 +122,7 @@ async fn a_rust_host_confirms_the_key_that_replaces_a_lost_one() {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn a_rotation_that_the_last_release_made_keeps_every_secret() {
     let (site, old) = with_another_key().await;
     let shown = site.webhooks(&["secret", "acme", "--webhook-key", &old]).await.ok();

@@ -117,6 +117,7 @@ fn words_in(path: &str, before: &str, after: char) -> BTreeSet<&'static str> {
 }
 
 #[tokio::test]
+#[ignore = "slow: make test-long"]
 async fn the_advice_works_under_a_hold_and_with_sealed_content() {
     let stage = Stage::new().await;
     let mut wrong = Vec::new();
