@@ -119,6 +119,7 @@ struct State {
     writes: usize,
     /// The most members that one request changed.
     most_members: usize,
+    accepted_puts: usize,
 }
 
 /// All resources, and the last id that was given out.
@@ -250,6 +251,10 @@ impl Mock {
     /// The most members that one request changed.
     pub fn most_members(&self) -> usize {
         self.state.lock().unwrap().most_members
+    }
+
+    pub fn accepted_puts(&self) -> usize {
+        self.state.lock().unwrap().accepted_puts
     }
 
     /// The resource with this name, or null.
@@ -454,6 +459,7 @@ impl Mock {
         if let Some(fault) = self.fault(state, (&key.0, &key.1), body) {
             return fault;
         }
+        state.accepted_puts += 1;
         let there = state.resources.get_mut(&key).unwrap();
         if !self.profile.keeps_what_is_left_out {
             there.clear();

@@ -324,9 +324,9 @@ async fn run(seed: u64, servers: Vec<(&'static str, Server)>, directory: Arc<dyn
             && profile.declares_patch == Some(true)
             && profile.methods.contains(&"PATCH")
         {
+            // A joiner whom PATCH cannot find may get a PUT. She is gone, so that is refused and erases nothing.
             let lines = destination.front.lines();
-            let has_put = lines.iter().any(|line| line.starts_with("PUT"));
-            assert!(!has_put, "{context}: PUT erases others' attributes: {lines:#?}");
+            assert_eq!(mock.accepted_puts(), 0, "{context}: PUT erases others' attributes: {lines:#?}");
         }
     }
     subsystem.shut_down().await;
