@@ -5,7 +5,13 @@ create or replace function postrider.detach_failure() returns trigger
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
 as $$
 begin
-    update postrider.deliveries d set ordering_key = null, ordinal = null, claimable = true where d.id = new.id;
+    -- This runs at the commit. By then a replica of 0.11.0 may have detached the failure, and counted its end.
+    -- Planner hint: `is true` hides a condition from the indexes, so that the row is looked up by id.
+    update postrider.deliveries d set ordering_key = null, ordinal = null, claimable = true
+     where d.id = new.id and (d.ordering_key is not null) is true;
+    if not found then
+        return null;
+    end if;
 
     -- Cleanup finds a key only through its latest delivery. So a key that has no later one is forgotten here.
     perform from postrider.delivery_orderings o

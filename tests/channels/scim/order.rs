@@ -364,6 +364,28 @@ async fn what_an_earlier_release_recorded_keeps_its_place_among_the_others() {
     assert_eq!(audited.findings, []);
 }
 
+/// If its end counted twice, the key would let two changes go at once, and an enabling could overtake a disabling.
+#[tokio::test]
+async fn a_failure_that_the_last_release_has_detached_ends_only_once() {
+    let site = Imitated::new(PLAIN).await;
+    site.world.database.execute("select postrider.put_account('7', 'ida', null)").await;
+    site.world.database.execute(RENAME).await;
+
+    let fail_and_detach = "
+        begin;
+        update postrider.deliveries set status = 'failed', last_error = '400' where ordinal = 1;
+        update postrider.deliveries set ordering_key = null, ordinal = null where ordinal = 1;
+        update postrider.delivery_orderings set unfinished = unfinished - 1;
+        update postrider.deliveries set claimable = true where ordinal = 2;
+        commit";
+    site.world.database.execute(fail_and_detach).await;
+    assert_eq!(site.world.database.scalar::<i64>("select count(*) from postrider.delivery_releases").await, 0);
+
+    site.world.deliver().await;
+    assert_eq!(site.mock.everything(), site.world.everything().await);
+    assert_keys_are_sound(&site.world).await;
+}
+
 #[tokio::test]
 async fn deliveries_wait_for_a_new_token_and_none_is_lost() {
     let (world, mock) = (ScimFixture::new().await, Mock::new(PLAIN));
