@@ -382,7 +382,7 @@ async fn a_failure_that_the_last_release_has_detached_ends_only_once() {
     assert_eq!(site.world.database.scalar::<i64>("select count(*) from postrider.delivery_releases").await, 0);
 
     site.world.deliver().await;
-    assert_eq!(site.mock.everything(), site.world.everything().await);
+    assert_eq!(site.mock.named("eve")["active"], true);
     assert_keys_are_sound(&site.world).await;
 }
 

@@ -2683,7 +2683,7 @@ declare
     one       record;
     holder    record;
 begin
-if to_regclass('postrider.queue_migrations') is not null and (select queue_functions from postrider.compatibility) < 27 then
+if to_regclass('postrider.queue_migrations') is not null and (select queue_functions from postrider.compatibility) < 28 then
 unrevised := unrevised || (select array['cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'detach_failure', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'enqueue_replacing_within', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'set_subject', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'sends_current_state', 'wake_channel', 'without_content'] from postrider.compatibility where queue_functions = 0);
 
 execute $text$-- Cancels the unfinished ones among the deliveries `ids`: the only statement that does, for Rust and for SQL. The reason, if
@@ -3005,7 +3005,13 @@ create or replace function postrider.detach_failure() returns trigger
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
 as $$
 begin
-    update postrider.deliveries d set ordering_key = null, ordinal = null, claimable = true where d.id = new.id;
+    -- This runs at the commit. By then a replica of 0.11.0 may have detached the failure, and counted its end.
+    -- Planner hint: `is true` hides a condition from the indexes, so that the row is looked up by id.
+    update postrider.deliveries d set ordering_key = null, ordinal = null, claimable = true
+     where d.id = new.id and (d.ordering_key is not null) is true;
+    if not found then
+        return null;
+    end if;
 
     -- Cleanup finds a key only through its latest delivery. So a key that has no later one is forgotten here.
     perform from postrider.delivery_orderings o
@@ -6199,9 +6205,9 @@ return jsonb_set(payload, '{message}', case
     else jsonb_set((payload -> 'message') - 'notice', '{template}', payload #> '{message,notice,content}') end);
 $text$;
 
-update postrider.compatibility set queue_functions = 27;
+update postrider.compatibility set queue_functions = 28;
 end if;
-if to_regclass('postrider.identity_migrations') is not null and (select identity_functions from postrider.compatibility) < 27 then
+if to_regclass('postrider.identity_migrations') is not null and (select identity_functions from postrider.compatibility) < 28 then
 unrevised := unrevised || (select array['erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'scim_destinations_of', 'send_email', 'set_announcements', 'tell_streams', 'wants_announcements'] from postrider.compatibility where identity_functions = 0);
 
 execute $text$-- The part of postrider.erase that needs the identity schema. It purges `account` and the account that has verified `mailbox`,
@@ -7103,7 +7109,7 @@ end
 $$;
 $text$;
 
-update postrider.compatibility set identity_functions = 27;
+update postrider.compatibility set identity_functions = 28;
 end if;
 
 declare
