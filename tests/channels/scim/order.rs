@@ -10,11 +10,11 @@ use postrider::channels::scim::{ScimPayload, Subject, destinations, synchronise}
 use postrider::identity::{
     AccountChanged, AccountId, DestinationId, GroupChanged, ReferenceDirectory, account_changed,
 };
-use postrider::queue::{self, Effect, Reads, audit};
+use postrider::queue::{self, Effect, Operator, Reads, audit};
 use postrider::{
     Channel, ChannelPolicy, Channels, NewDelivery, Occurred, RecordError, Recorder, Subsystem, SubsystemConfig,
 };
-use postrider_actors::{AuditPolicy, Backoff, EngineConfig, Transport};
+use postrider_actors::{AuditPolicy, Backoff, DeliveryId, EngineConfig, Reason, Transport};
 use sqlx::PgConnection;
 
 use crate::clock::patient_engine;
@@ -380,6 +380,25 @@ async fn a_failure_that_the_last_release_has_detached_ends_only_once() {
         commit";
     site.world.database.execute(fail_and_detach).await;
     assert_eq!(site.world.database.scalar::<i64>("select count(*) from postrider.delivery_releases").await, 0);
+
+    site.world.deliver().await;
+    assert_eq!(site.mock.named("eve")["active"], true);
+    assert_keys_are_sound(&site.world).await;
+}
+
+#[tokio::test]
+async fn a_failure_that_is_cancelled_before_its_commit_ends_only_once() {
+    let site = Imitated::new(PLAIN).await;
+    site.world.database.execute("select postrider.put_account('7', 'ida', null)").await;
+    site.world.database.execute(RENAME).await;
+    let head = DeliveryId::from_uuid(
+        site.world.database.scalar("select id from postrider.deliveries where ordinal = 1").await,
+    );
+
+    let mut transaction = site.world.pool().begin().await.unwrap();
+    assert_eq!(queue::expire(&mut transaction, &[(head, Reason::Timeout)]).await.unwrap(), [head]);
+    queue::cancel(&mut transaction, head, &Operator::new("olga").unwrap()).await.unwrap();
+    transaction.commit().await.unwrap();
 
     site.world.deliver().await;
     assert_eq!(site.mock.named("eve")["active"], true);
