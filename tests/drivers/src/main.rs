@@ -21,6 +21,7 @@ const DEADLINE: Duration = Duration::from_secs(60);
 
 #[tokio::main]
 async fn main() -> Any<()> {
+    #[expect(deprecated, reason = "hosts still use ring")]
     rustls::crypto::ring::default_provider().install_default().expect("no provider is installed yet");
     let host = Host::start().await?;
     the_host_keeps_its_own_cryptography()?;
@@ -48,6 +49,7 @@ async fn main() -> Any<()> {
 
 /// Both libraries panic here if they cannot tell which backend to use.
 fn the_host_keeps_its_own_cryptography() -> Any<()> {
+    #[expect(deprecated, reason = "hosts still ask for the default provider")]
     drop(rustls::ClientConfig::builder().with_root_certificates(rustls::RootCertStore::empty()).with_no_client_auth());
     let key = jsonwebtoken::EncodingKey::from_secret(&[7; 32])?;
     jsonwebtoken::encode(&Default::default(), &serde_json::json!({ "sub": "7" }), &key)?;

@@ -29,6 +29,7 @@ impl Receivers {
     pub fn start() -> Any<Self> {
         let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()])?;
         let key = PrivateKeyDer::Pkcs8(own.signing_key.serialize_der().into());
+        #[expect(deprecated, reason = "it takes the host's default provider")]
         let tls = ServerConfig::builder().with_no_client_auth().with_single_cert(vec![own.cert.der().clone()], key)?;
         let (tls, received) = (Arc::new(tls), Received::default());
         let smtp = listen(tls.clone(), received.clone(), answer_smtp)?;
