@@ -103,7 +103,6 @@ async fn a_second_demo_is_refused_while_the_first_runs_and_clears_what_that_left
 }
 
 #[tokio::test]
-#[ignore = "slow: make test-long"]
 async fn an_unexpected_result_is_marked_and_the_exit_code_is_1() {
     let database = support::granted_database().await;
     let spoil = "create function public.spoil() returns trigger language plpgsql as
