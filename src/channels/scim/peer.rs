@@ -333,8 +333,8 @@ impl ScimPeer<'_> {
     ///
     /// A 404 with a SCIM error is the destination's own, so it is not repeated, and stands even if a rate limit refuses
     /// the probe. The probe is still sent, because some servers give such a 404 for each path, such as below a wrong
-    /// base URL. A destination that has done so needs the whole proof, while this process remembers its quirks. Without
-    /// that memory, an outage that ends just before the probe defeats it.
+    /// base URL. After a failed probe, this process repeats such a 404 too, until it forgets the destination's quirks.
+    /// Another process can still believe the last 404 of that outage.
     ///
     /// For a 404 without one, the destination's rate limit must allow four requests in a row. If an empty destination
     /// answers 404 to every query, a deletion is retried until it has a resource again. A load balancer that sends only

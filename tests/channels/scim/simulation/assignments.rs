@@ -26,7 +26,7 @@ fn seeds() -> Vec<u64> {
     (0..sized(4, 60)).flat_map(|round| [24 * round + 1, 24 * round + 10]).collect()
 }
 
-/// The host's side of a story, and what the destination may know of it.
+/// The host's side of a story, and the part of it that the destination may learn.
 #[derive(Default)]
 struct Tenant {
     host: Host,
