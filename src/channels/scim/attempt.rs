@@ -161,6 +161,7 @@ impl ScimSender {
             self.oauth_clients.resolve(&*self.secrets, &destination.secret).map_err(PeerSetupError::Secret)?;
         Ok(ScimPeer {
             needed_proof: Arc::default(),
+            has_paused: false.into(),
             proven_missing: Mutex::default(),
             client: &self.client,
             id: destination.id,

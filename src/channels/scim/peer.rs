@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -38,6 +39,9 @@ const LIVENESS_PROBES: [(&str, Option<&str>); 3] = [
     ("Groups", Some("count=1&excludedAttributes=members")),
 ];
 
+/// The shortest and the longest time that a request of a proof waits for the destination's rate limit.
+const MIN_AND_MAX_PROOF_PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(5));
+
 /// A destination with its authorization.
 pub(super) struct ScimPeer<'a> {
     pub(super) client: &'a HttpsClient,
@@ -50,6 +54,8 @@ pub(super) struct ScimPeer<'a> {
     pub(super) has_sent_request: AtomicBool,
     /// The attempt has needed proof of a 404 or of a revocation, which takes further requests.
     pub(super) needed_proof: Arc<AtomicBool>,
+    /// A request of a proof has waited for the destination's rate limit.
+    pub(super) has_paused: AtomicBool,
     /// The id of the resource whose 404 the last request has proven.
     pub(super) proven_missing: Mutex<Option<String>>,
     /// A retry for each refusal whose status the operator has named. It applies only if that refusal ends the attempt,
@@ -331,14 +337,15 @@ impl ScimPeer<'_> {
     /// request, and then give the 404 again, because it may have come back in between. That proof also covers a GET of
     /// the same resource which follows at once. A second proof would exceed a low rate limit in every attempt.
     ///
-    /// A 404 with a SCIM error is the destination's own, so it is not repeated, and stands even if a rate limit refuses
-    /// the probe. The probe is still sent, because some servers give such a 404 for each path, such as below a wrong
-    /// base URL. After a failed probe, this process repeats such a 404 too, until it forgets the destination's quirks.
+    /// A 404 with a SCIM error is no proxy's, so the probe is enough. It is needed because some servers give such a 404
+    /// for each path, such as below a wrong base URL. Such an outage may end during a pause or just before the probe.
+    /// So the 404 is repeated after a pause, and for as long as this process remembers that all probes have failed.
     /// Another process can still believe the last 404 of that outage.
     ///
-    /// For a 404 without one, the destination's rate limit must allow four requests in a row. If an empty destination
-    /// answers 404 to every query, a deletion is retried until it has a resource again. A load balancer that sends only
-    /// some requests to a server without the application can defeat the proof.
+    /// The destination's rate limit must allow the request that follows the proof, unless that is a revocation's read.
+    /// If an empty destination answers 404 to every query, a deletion is retried until it has a resource again. A load
+    /// balancer that sends only some requests to a server without the application can defeat the proof. So can a server
+    /// that answers a probe below a wrong base URL.
     async fn send(
         &self,
         method: Method,
@@ -351,25 +358,23 @@ impl ScimPeer<'_> {
         let resource = path.get(1).copied();
         let is_proven =
             self.proven_missing.locked().take().is_some_and(|id| method == Method::GET && resource == Some(&id));
-        let response = self.exchange(method.clone(), path, query, etag, body.clone(), selection).await?;
+        let send = || self.exchange(method.clone(), path, query, etag, body.clone(), selection);
+        let response = send().await?;
         if response.status() != 404 || response.is_empty_list() || is_proven {
             return Ok(response);
         }
 
         self.allow_time_for_proof();
         let is_scim_error = response.is_scim_error();
-        let response = match self.is_alive().await {
-            Ok(false) => {
-                if is_scim_error {
-                    self.update_quirks(|quirks| quirks.had_outage_with_scim_404 = true);
-                }
-                return Err(Outcome::Retry { reason: Reason::Code(response.status), not_before: response.retry_after });
+        if !self.is_alive().await? {
+            if is_scim_error {
+                self.update_quirks(|quirks| quirks.had_outage_with_scim_404 = true);
             }
-            _ if is_scim_error && !self.quirks().had_outage_with_scim_404 => response,
-            Ok(true) => self.exchange(method, path, query, etag, body, selection).await?,
-            Err(outcome) => return Err(outcome),
-        };
+            return Err(Outcome::Retry { reason: Reason::Code(response.status), not_before: response.retry_after });
+        }
 
+        let may_be_outdated = self.has_paused.load(Ordering::Relaxed) || self.quirks().had_outage_with_scim_404;
+        let response = if is_scim_error && !may_be_outdated { response } else { self.send_patiently(send).await? };
         if response.status() == 404 {
             *self.proven_missing.locked() = resource.map(str::to_owned);
         }
@@ -384,7 +389,9 @@ impl ScimPeer<'_> {
 
     async fn probe(&self, has_met_proxy: &mut bool) -> Result<bool, Outcome> {
         for (endpoint, query) in LIVENESS_PROBES {
-            let response = self.exchange(Method::GET, &[endpoint], query, None, None, BodySelection::Nothing).await?;
+            let path = [endpoint];
+            let send = || self.exchange(Method::GET, &path, query, None, None, BodySelection::Nothing);
+            let response = self.send_patiently(send).await?;
             if response.status() == 204 || is_unsupported(&response) {
                 return Ok(true);
             }
@@ -403,6 +410,24 @@ impl ScimPeer<'_> {
             }
         }
         Ok(false)
+    }
+
+    /// Sends a request of a proof, and waits out a short rate limit once. The request before it may have used up the
+    /// limit, and would do so in each later attempt too.
+    async fn send_patiently<F: Future<Output = ResponseResult>>(&self, send: impl Fn() -> F) -> ResponseResult {
+        let response = send().await?;
+        let Outcome::Retry { not_before, .. } = response.outcome() else { return Ok(response) };
+
+        let (min_pause, max_pause) = MIN_AND_MAX_PROOF_PAUSE;
+        let pause = not_before.unwrap_or_default().max(min_pause);
+        let has_waited_already = matches!(self.purpose, RequestPurpose::Comparison(_));
+        if !response.asks_for_pause() || pause > max_pause || has_waited_already {
+            return Ok(response);
+        }
+
+        self.has_paused.store(true, Ordering::Relaxed);
+        tokio::time::sleep(pause).await;
+        send().await
     }
 
     async fn exchange(

@@ -1,5 +1,7 @@
 //! A refusal leads to the one other request that may help, and holds up no other attribute or member.
 
+use std::time::{Duration, Instant};
+
 use postrider::channels::scim::ChangeMethod;
 use postrider::queue::{self, Operator};
 use postrider_actors::DeliveryId;
@@ -12,6 +14,10 @@ use crate::scim::site::{DISABLE, ENABLE, RENAME, Site, is_change, is_patch, oper
 use support::eventually;
 
 const SCIM_404: &str = r#"{"schemas":["urn:ietf:params:scim:api:messages:2.0:Error"],"status":"404"}"#;
+
+fn is_probe(request: &Request) -> bool {
+    request.target.contains("count=")
+}
 
 fn sets_new_user_name(request: &Request) -> bool {
     let mut operations = request.body["Operations"].as_array().into_iter().flatten();
@@ -84,14 +90,64 @@ async fn a_joiner_who_gets_500_or_403_holds_up_no_other() {
 async fn a_404_with_a_scim_error_is_not_asked_for_again() {
     let site = Site::new(PLAIN).await;
     let ([.., eve], _) = site.staff().await;
-    site.take_up(|request, _| match request.target.contains("count=") {
-        true => Some(reply("429 Too Many Requests", "")),
-        false => Some(reply("404 Not Found", SCIM_404)),
-    });
+    site.take_up(|request, _| (!is_probe(request)).then(|| reply("404 Not Found", SCIM_404)));
 
     site.world.purge(eve).await;
 
     assert_eq!((site.deliver().await, site.last_end().await), ("DELETE GET GET".into(), "succeeded".into()));
+}
+
+#[tokio::test]
+async fn the_deletion_of_a_missing_user_ends_at_one_request_a_second() {
+    let site = Site::new(PLAIN).await;
+    let ([.., eve], _) = site.staff().await;
+
+    // Limiters differ in how they refuse, and some round the wait down.
+    let heads = ["429 Too Many Requests\r\nRetry-After: 0", "503 Service Unavailable"];
+    let (mut refusals, mut last_answer) = (heads.into_iter().cycle(), None::<Instant>);
+    site.take_up(move |request, _| {
+        if last_answer.is_some_and(|last| last.elapsed() < Duration::from_secs(1)) {
+            return refusals.next().map(|head| reply(head, ""));
+        }
+        last_answer = Some(Instant::now());
+        (!is_probe(request)).then(|| reply("404 Not Found", SCIM_404))
+    });
+    site.world.purge(eve).await;
+    site.deliver().await;
+
+    assert_eq!(site.last_end().await, "succeeded");
+}
+
+#[tokio::test]
+async fn a_user_is_deleted_if_an_outage_ends_while_the_probe_waits() {
+    let site = Site::new(PLAIN).await;
+    let ([.., eve], _) = site.staff().await;
+    let mut replies = [reply("404 Not Found", SCIM_404), reply("429 Too Many Requests", "")].into_iter();
+    site.take_up(move |_, _| replies.next());
+
+    site.world.purge(eve).await;
+    site.deliver().await;
+
+    assert_eq!((site.mock.named("eve"), site.last_end().await), (Value::Null, "succeeded".into()));
+}
+
+#[tokio::test]
+async fn a_scim_error_is_no_deletion_while_its_probe_is_refused() {
+    for head in ["429 Too Many Requests", "429 Too Many Requests\r\nRetry-After: 600", "503 Service Unavailable"] {
+        let site = Site::new(PLAIN).await;
+        let ([.., eve], _) = site.staff().await;
+        site.take_up(move |request, _| {
+            Some(if is_probe(request) { reply(head, "") } else { reply("404 Not Found", SCIM_404) })
+        });
+
+        site.world.purge(eve).await;
+        let subsystem = site.world.start().await;
+        eventually(SOON, "an attempt has ended", async || site.last_end().await != "pending").await;
+        subsystem.shut_down().await;
+
+        assert_eq!(site.last_end().await, format!("pending {}", &head[..3]));
+        assert_eq!(site.in_doubt().await, ["eve"]);
+    }
 }
 
 #[tokio::test]
