@@ -161,7 +161,6 @@ impl ScimSender {
             self.oauth_clients.resolve(&*self.secrets, &destination.secret).map_err(PeerSetupError::Secret)?;
         Ok(ScimPeer {
             needed_proof: Arc::default(),
-            has_paused: false.into(),
             proven_missing: Mutex::default(),
             client: &self.client,
             id: destination.id,

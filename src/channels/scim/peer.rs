@@ -54,8 +54,6 @@ pub(super) struct ScimPeer<'a> {
     pub(super) has_sent_request: AtomicBool,
     /// The attempt has needed proof of a 404 or of a revocation, which takes further requests.
     pub(super) needed_proof: Arc<AtomicBool>,
-    /// A request of a proof has waited for the destination's rate limit.
-    pub(super) has_paused: AtomicBool,
     /// The id of the resource whose 404 the last request has proven.
     pub(super) proven_missing: Mutex<Option<String>>,
     /// A retry for each refusal whose status the operator has named. It applies only if that refusal ends the attempt,
@@ -291,7 +289,7 @@ impl ScimPeer<'_> {
     ///
     /// A proxy that has lost its route sends an empty 200 or a web page to every request. Some destinations confirm a
     /// change in the same way, but answer a read with JSON. The route may have come back before that read, so the
-    /// change is sent again, unless the destination is known to confirm like this and no probe has met a proxy.
+    /// change is sent again, unless the destination is known to confirm like this and the probe shows no outage.
     pub(super) async fn write_with_proof(
         &self,
         method: Method,
@@ -306,11 +304,11 @@ impl ScimPeer<'_> {
         }
 
         self.allow_time_for_proof();
-        let mut has_met_proxy = false;
-        if !self.probe(&mut has_met_proxy).await? {
+        let mut may_have_been_down = false;
+        if !self.probe(&mut may_have_been_down).await? {
             return Err(NOT_SCIM_RETRY);
         }
-        if self.quirks().confirms_without_json && !has_met_proxy {
+        if self.quirks().confirms_without_json && !may_have_been_down {
             return Ok(response);
         }
 
@@ -338,12 +336,11 @@ impl ScimPeer<'_> {
     /// the same resource which follows at once. A second proof would exceed a low rate limit in every attempt.
     ///
     /// A 404 with a SCIM error is no proxy's, so the probe is enough. It is needed because some servers give such a 404
-    /// for each path, such as below a wrong base URL. Such an outage may end during a pause or just before the probe.
-    /// So the 404 is repeated after a pause, and for as long as this process remembers that all probes have failed.
-    /// Another process can still believe the last 404 of that outage.
+    /// for each path, such as below a wrong base URL. The 404 is repeated only if the probe shows an outage, or this
+    /// process remembers one. Otherwise the last 404 of an outage can still be believed.
     ///
-    /// The destination's rate limit must allow the request that follows the proof, unless that is a revocation's read.
-    /// If an empty destination answers 404 to every query, a deletion is retried until it has a resource again. A load
+    /// The proof of a SCIM error waits out a short rate limit. Any other limit must allow four requests in a row. If an
+    /// empty destination answers 404 to every query, a deletion is retried until it has a resource again. A load
     /// balancer that sends only some requests to a server without the application can defeat the proof. So can a server
     /// that answers a probe below a wrong base URL.
     async fn send(
@@ -359,22 +356,30 @@ impl ScimPeer<'_> {
         let is_proven =
             self.proven_missing.locked().take().is_some_and(|id| method == Method::GET && resource == Some(&id));
         let send = || self.exchange(method.clone(), path, query, etag, body.clone(), selection);
-        let response = send().await?;
+        let mut response = send().await?;
         if response.status() != 404 || response.is_empty_list() || is_proven {
             return Ok(response);
         }
 
         self.allow_time_for_proof();
         let is_scim_error = response.is_scim_error();
-        if !self.is_alive().await? {
+        let mut may_have_been_down = self.quirks().had_outage_with_scim_404;
+        if !self.probe(&mut may_have_been_down).await? {
             if is_scim_error {
                 self.update_quirks(|quirks| quirks.had_outage_with_scim_404 = true);
             }
             return Err(Outcome::Retry { reason: Reason::Code(response.status), not_before: response.retry_after });
         }
 
-        let may_be_outdated = self.has_paused.load(Ordering::Relaxed) || self.quirks().had_outage_with_scim_404;
-        let response = if is_scim_error && !may_be_outdated { response } else { self.send_patiently(send).await? };
+        if !is_scim_error || may_have_been_down {
+            response = send().await?;
+            // A change that got a 503 may have been made, and a second one could create a duplicate.
+            let can_repeat = matches!(method, Method::GET | Method::DELETE) || response.is_conclusive();
+            if is_scim_error && can_repeat && self.wait_out_rate_limit(&response).await {
+                response = send().await?;
+            }
+        }
+
         if response.status() == 404 {
             *self.proven_missing.locked() = resource.map(str::to_owned);
         }
@@ -387,11 +392,16 @@ impl ScimPeer<'_> {
         self.probe(&mut false).await
     }
 
-    async fn probe(&self, has_met_proxy: &mut bool) -> Result<bool, Outcome> {
+    async fn probe(&self, may_have_been_down: &mut bool) -> Result<bool, Outcome> {
         for (endpoint, query) in LIVENESS_PROBES {
             let path = [endpoint];
             let send = || self.exchange(Method::GET, &path, query, None, None, BodySelection::Nothing);
-            let response = self.send_patiently(send).await?;
+            let mut response = send().await?;
+            if self.wait_out_rate_limit(&response).await {
+                *may_have_been_down = true;
+                response = send().await?;
+            }
+
             if response.status() == 204 || is_unsupported(&response) {
                 return Ok(true);
             }
@@ -406,28 +416,25 @@ impl ScimPeer<'_> {
                     return Err(outcome);
                 }
                 _ if response.is_empty_list() => return Ok(true),
-                _ => *has_met_proxy |= response.may_be_from_proxy(),
+                _ => *may_have_been_down |= response.may_be_from_proxy(),
             }
         }
         Ok(false)
     }
 
-    /// Sends a request of a proof, and waits out a short rate limit once. The request before it may have used up the
-    /// limit, and would do so in each later attempt too.
-    async fn send_patiently<F: Future<Output = ResponseResult>>(&self, send: impl Fn() -> F) -> ResponseResult {
-        let response = send().await?;
-        let Outcome::Retry { not_before, .. } = response.outcome() else { return Ok(response) };
-
+    /// Waits if a request of a proof has met a short rate limit, and returns whether it has waited. The request before
+    /// may have used up the limit, and would do so in each later attempt too.
+    async fn wait_out_rate_limit(&self, response: &ScimResponse) -> bool {
+        let Outcome::Retry { not_before, .. } = response.outcome() else { return false };
         let (min_pause, max_pause) = MIN_AND_MAX_PROOF_PAUSE;
         let pause = not_before.unwrap_or_default().max(min_pause);
-        let has_waited_already = matches!(self.purpose, RequestPurpose::Comparison(_));
-        if !response.asks_for_pause() || pause > max_pause || has_waited_already {
-            return Ok(response);
-        }
 
-        self.has_paused.store(true, Ordering::Relaxed);
-        tokio::time::sleep(pause).await;
-        send().await
+        let has_waited_already = matches!(self.purpose, RequestPurpose::Comparison(_));
+        let should_wait = response.asks_for_pause() && pause <= max_pause && !has_waited_already;
+        if should_wait {
+            tokio::time::sleep(pause).await;
+        }
+        should_wait
     }
 
     async fn exchange(

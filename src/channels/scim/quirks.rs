@@ -29,7 +29,7 @@ pub(super) struct DestinationQuirks {
     pub(super) declared_patch: Option<Option<bool>>,
     /// It takes no PATCH of a group.
     pub(super) refuses_group_patch: bool,
-    /// It has answered a request with a SCIM 404 while no probe got through.
+    /// It has answered a request with a SCIM 404, and then failed every probe.
     pub(super) had_outage_with_scim_404: bool,
 }
 

@@ -132,6 +132,40 @@ async fn a_user_is_deleted_if_an_outage_ends_while_the_probe_waits() {
 }
 
 #[tokio::test]
+async fn an_empty_200_is_not_believed_if_an_outage_ends_while_the_probe_waits() {
+    let site = Site::new(PLAIN).await;
+    let ([ada, _, eve], staff) = site.staff().await;
+    let subsystem = site.world.start().await;
+
+    // This teaches that the destination confirms with an empty 200.
+    site.answer(is_patch, "200 OK");
+    site.world.change(ada, RENAME).await;
+    site.world.settled().await;
+
+    let mut replies = [reply("200 OK", ""), reply("503 Service Unavailable", "")].into_iter();
+    site.take_up(move |request, _| (is_patch(request) || is_probe(request)).then(|| replies.next()).flatten());
+    site.world.join(staff, eve).await;
+    site.world.settled().await;
+    subsystem.shut_down().await;
+
+    assert_eq!(site.mock.members("Staff"), ["ada", "ben", "eve"]);
+}
+
+#[tokio::test]
+async fn a_join_is_not_sent_blindly_if_the_repeat_of_its_404_gets_503() {
+    let site = Site::new(PLAIN).await;
+    let ([.., eve], staff) = site.staff().await;
+    let heads = ["429 Too Many Requests", "204 No Content", "503 Service Unavailable"];
+    let mut replies = std::iter::once(reply("404 Not Found", SCIM_404)).chain(heads.map(|head| reply(head, "")));
+    site.take_up(move |request, _| (is_patch(request) || is_probe(request)).then(|| replies.next()).flatten());
+
+    site.world.join(staff, eve).await;
+
+    // The last PATCH follows a read, which shows that the one before it was not applied.
+    assert_eq!(site.deliver().await, "PATCH GET GET PATCH GET PATCH");
+}
+
+#[tokio::test]
 async fn a_scim_error_is_no_deletion_while_its_probe_is_refused() {
     for head in ["429 Too Many Requests", "429 Too Many Requests\r\nRetry-After: 600", "503 Service Unavailable"] {
         let site = Site::new(PLAIN).await;
