@@ -95,6 +95,22 @@ enum SearchResult {
     },
 }
 
+/// The state of a destination, as the probes show it.
+#[derive(PartialEq)]
+enum Liveness {
+    Down,
+    Up,
+    /// It may have come back only now, because a probe has met a proxy or has waited.
+    UpAgain,
+}
+
+/// The reaction of a probe to a short rate limit.
+#[derive(PartialEq)]
+enum OnRateLimit {
+    EndAttempt,
+    Wait,
+}
+
 /// The reason that a search gave no result.
 pub(super) enum SearchError {
     /// The destination cannot search by this attribute.
@@ -289,7 +305,7 @@ impl ScimPeer<'_> {
     ///
     /// A proxy that has lost its route sends an empty 200 or a web page to every request. Some destinations confirm a
     /// change in the same way, but answer a read with JSON. The route may have come back before that read, so the
-    /// change is sent again, unless the destination is known to confirm like this and the probe shows no outage.
+    /// change is sent again, unless the destination is known to confirm like this and no probe has met a proxy.
     pub(super) async fn write_with_proof(
         &self,
         method: Method,
@@ -304,16 +320,18 @@ impl ScimPeer<'_> {
         }
 
         self.allow_time_for_proof();
-        let mut may_have_been_down = false;
-        if !self.probe(&mut may_have_been_down).await? {
-            return Err(NOT_SCIM_RETRY);
-        }
-        if self.quirks().confirms_without_json && !may_have_been_down {
-            return Ok(response);
+        match self.probe(OnRateLimit::EndAttempt).await? {
+            Liveness::Down => return Err(NOT_SCIM_RETRY),
+            Liveness::Up if self.quirks().confirms_without_json => return Ok(response),
+            Liveness::Up | Liveness::UpAgain => {}
         }
 
         // The first request may have changed the version.
         let repeated = self.write(method, subject, id, None, body).await?;
+        if repeated.asks_for_pause() {
+            // The caller would conclude that the change was not made, but the first request may have made it.
+            return Err(repeated.outcome());
+        }
         self.update_quirks(|quirks| quirks.confirms_without_json |= repeated.may_be_from_proxy());
         Ok(repeated)
     }
@@ -336,13 +354,13 @@ impl ScimPeer<'_> {
     /// the same resource which follows at once. A second proof would exceed a low rate limit in every attempt.
     ///
     /// A 404 with a SCIM error is no proxy's, so the probe is enough. It is needed because some servers give such a 404
-    /// for each path, such as below a wrong base URL. The 404 is repeated only if the probe shows an outage, or this
-    /// process remembers one. Otherwise the last 404 of an outage can still be believed.
+    /// for each path, such as below a wrong base URL. The 404 is repeated only after [`Liveness::UpAgain`], or if this
+    /// process remembers such an outage. Otherwise the last 404 of an outage can still be believed.
     ///
-    /// The proof of a SCIM error waits out a short rate limit. Any other limit must allow four requests in a row. If an
-    /// empty destination answers 404 to every query, a deletion is retried until it has a resource again. A load
-    /// balancer that sends only some requests to a server without the application can defeat the proof. So can a server
-    /// that answers a probe below a wrong base URL.
+    /// A GET or DELETE with a SCIM error waits out a short rate limit. For other 404s, the limit must allow four
+    /// requests in a row. If an empty destination answers 404 to every query, a deletion is retried until it has a
+    /// resource again. A load balancer that sends only some requests to a server without the application can defeat the
+    /// proof. So can a server that answers a probe below a wrong base URL.
     async fn send(
         &self,
         method: Method,
@@ -363,19 +381,19 @@ impl ScimPeer<'_> {
 
         self.allow_time_for_proof();
         let is_scim_error = response.is_scim_error();
-        let mut may_have_been_down = self.quirks().had_outage_with_scim_404;
-        if !self.probe(&mut may_have_been_down).await? {
+        // Any other request that gets a 503 may have been applied, so a repeat could create a duplicate.
+        let may_wait = is_scim_error && matches!(method, Method::GET | Method::DELETE);
+        let liveness = self.probe(if may_wait { OnRateLimit::Wait } else { OnRateLimit::EndAttempt }).await?;
+        if liveness == Liveness::Down {
             if is_scim_error {
                 self.update_quirks(|quirks| quirks.had_outage_with_scim_404 = true);
             }
             return Err(Outcome::Retry { reason: Reason::Code(response.status), not_before: response.retry_after });
         }
 
-        if !is_scim_error || may_have_been_down {
+        if !is_scim_error || liveness == Liveness::UpAgain || self.quirks().had_outage_with_scim_404 {
             response = send().await?;
-            // A change that got a 503 may have been made, and a second one could create a duplicate.
-            let can_repeat = matches!(method, Method::GET | Method::DELETE) || response.is_conclusive();
-            if is_scim_error && can_repeat && self.wait_out_rate_limit(&response).await {
+            if may_wait && self.wait_out_rate_limit(&response).await {
                 response = send().await?;
             }
         }
@@ -389,25 +407,26 @@ impl ScimPeer<'_> {
     /// Whether the destination itself answers one of the [`LIVENESS_PROBES`]. A success with JSON, a 204, an empty SCIM
     /// list and a refusal of the query as unsupported all count.
     pub(super) async fn is_alive(&self) -> Result<bool, Outcome> {
-        self.probe(&mut false).await
+        Ok(self.probe(OnRateLimit::EndAttempt).await? != Liveness::Down)
     }
 
-    async fn probe(&self, may_have_been_down: &mut bool) -> Result<bool, Outcome> {
+    async fn probe(&self, on_rate_limit: OnRateLimit) -> Result<Liveness, Outcome> {
+        let mut alive = Liveness::Up;
         for (endpoint, query) in LIVENESS_PROBES {
             let path = [endpoint];
             let send = || self.exchange(Method::GET, &path, query, None, None, BodySelection::Nothing);
             let mut response = send().await?;
-            if self.wait_out_rate_limit(&response).await {
-                *may_have_been_down = true;
+            if on_rate_limit == OnRateLimit::Wait && self.wait_out_rate_limit(&response).await {
+                alive = Liveness::UpAgain;
                 response = send().await?;
             }
 
             if response.status() == 204 || is_unsupported(&response) {
-                return Ok(true);
+                return Ok(alive);
             }
             match response.outcome() {
                 // A maintenance page may have the status 200, but it is no JSON.
-                Outcome::Succeeded if response.body.is_ok() => return Ok(true),
+                Outcome::Succeeded if response.body.is_ok() => return Ok(alive),
                 // Some destinations fail at a list without a filter, and answer the next probe.
                 outcome @ Outcome::Retry { .. }
                     if response.retry_after.is_some()
@@ -415,11 +434,12 @@ impl ScimPeer<'_> {
                 {
                     return Err(outcome);
                 }
-                _ if response.is_empty_list() => return Ok(true),
-                _ => *may_have_been_down |= response.may_be_from_proxy(),
+                _ if response.is_empty_list() => return Ok(alive),
+                _ if response.may_be_from_proxy() => alive = Liveness::UpAgain,
+                _ => {}
             }
         }
-        Ok(false)
+        Ok(Liveness::Down)
     }
 
     /// Waits if a request of a proof has met a short rate limit, and returns whether it has waited. The request before

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::scim::fixture::SOON;
 use crate::scim::front::Request;
-use crate::scim::mock::PLAIN;
+use crate::scim::mock::{PLAIN, Profile};
 use crate::scim::site::{DISABLE, ENABLE, RENAME, Site, is_change, is_patch, operation, reply, sends_whole_list};
 use support::eventually;
 
@@ -132,7 +132,7 @@ async fn a_user_is_deleted_if_an_outage_ends_while_the_probe_waits() {
 }
 
 #[tokio::test]
-async fn an_empty_200_is_not_believed_if_an_outage_ends_while_the_probe_waits() {
+async fn an_empty_200_is_not_believed_if_its_probe_gets_503() {
     let site = Site::new(PLAIN).await;
     let ([ada, _, eve], staff) = site.staff().await;
     let subsystem = site.world.start().await;
@@ -152,17 +152,29 @@ async fn an_empty_200_is_not_believed_if_an_outage_ends_while_the_probe_waits() 
 }
 
 #[tokio::test]
-async fn a_join_is_not_sent_blindly_if_the_repeat_of_its_404_gets_503() {
-    let site = Site::new(PLAIN).await;
+async fn a_joiner_can_leave_if_a_rate_limit_refuses_the_repeat_of_an_empty_200() {
+    let rewrites = |request: &Request, answer: &mut (String, Value)| {
+        if is_patch(request) {
+            *answer = ("200 OK".into(), Value::Null);
+        }
+    };
+    let site = Site::new(Profile { rewrites, ..PLAIN }).await;
     let ([.., eve], staff) = site.staff().await;
-    let heads = ["429 Too Many Requests", "204 No Content", "503 Service Unavailable"];
-    let mut replies = std::iter::once(reply("404 Not Found", SCIM_404)).chain(heads.map(|head| reply(head, "")));
-    site.take_up(move |request, _| (is_patch(request) || is_probe(request)).then(|| replies.next()).flatten());
+    site.take_up(|request, mock| {
+        let is_repeat = operation(request).0 == "add" && mock.members("Staff").len() == 3;
+        is_repeat.then(|| reply("429 Too Many Requests", ""))
+    });
 
     site.world.join(staff, eve).await;
+    let subsystem = site.world.start().await;
+    eventually(SOON, "an attempt has ended", async || site.last_end().await != "pending").await;
+    subsystem.shut_down().await;
+    assert_eq!(site.mock.members("Staff"), ["ada", "ben", "eve"]);
 
-    // The last PATCH follows a read, which shows that the one before it was not applied.
-    assert_eq!(site.deliver().await, "PATCH GET GET PATCH GET PATCH");
+    site.world.leave(staff, eve).await;
+    site.deliver().await;
+
+    assert_eq!(site.mock.members("Staff"), ["ada", "ben"]);
 }
 
 #[tokio::test]
