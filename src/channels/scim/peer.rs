@@ -100,7 +100,7 @@ enum SearchResult {
 enum Liveness {
     Down,
     Up,
-    /// It may have come back only now, because a probe has met a proxy or has waited.
+    /// It may have come back only now, because a probe has met a proxy or has waited within an attempt.
     UpAgain,
 }
 
@@ -327,11 +327,8 @@ impl ScimPeer<'_> {
         }
 
         // The first request may have changed the version.
-        let repeated = self.write(method, subject, id, None, body).await?;
-        if repeated.asks_for_pause() {
-            // The caller would conclude that the change was not made, but the first request may have made it.
-            return Err(repeated.outcome());
-        }
+        let mut repeated = self.write(method, subject, id, None, body).await?;
+        repeated.may_follow_success = true;
         self.update_quirks(|quirks| quirks.confirms_without_json |= repeated.may_be_from_proxy());
         Ok(repeated)
     }
@@ -357,10 +354,10 @@ impl ScimPeer<'_> {
     /// for each path, such as below a wrong base URL. The 404 is repeated only after [`Liveness::UpAgain`], or if this
     /// process remembers such an outage. Otherwise the last 404 of an outage can still be believed.
     ///
-    /// A GET or DELETE with a SCIM error waits out a short rate limit. For other 404s, the limit must allow four
-    /// requests in a row. If an empty destination answers 404 to every query, a deletion is retried until it has a
-    /// resource again. A load balancer that sends only some requests to a server without the application can defeat the
-    /// proof. So can a server that answers a probe below a wrong base URL.
+    /// A GET or DELETE with a SCIM error waits out a rate limit for a second, or for a short `Retry-After`. Otherwise
+    /// the limit must allow four requests in a row. If an empty destination answers 404 to every query, a deletion is
+    /// retried until it has a resource again. A load balancer that sends only some requests to a server without the
+    /// application can defeat the proof. So can a server that answers a probe below a wrong base URL.
     async fn send(
         &self,
         method: Method,
@@ -381,7 +378,7 @@ impl ScimPeer<'_> {
 
         self.allow_time_for_proof();
         let is_scim_error = response.is_scim_error();
-        // Any other request that gets a 503 may have been applied, so a repeat could create a duplicate.
+        // A pause makes a repeat necessary, and another method's repeat could create a duplicate.
         let may_wait = is_scim_error && matches!(method, Method::GET | Method::DELETE);
         let liveness = self.probe(if may_wait { OnRateLimit::Wait } else { OnRateLimit::EndAttempt }).await?;
         if liveness == Liveness::Down {
@@ -394,7 +391,9 @@ impl ScimPeer<'_> {
         if !is_scim_error || liveness == Liveness::UpAgain || self.quirks().had_outage_with_scim_404 {
             response = send().await?;
             if may_wait && self.wait_out_rate_limit(&response).await {
+                let may_follow_success = !response.is_conclusive();
                 response = send().await?;
+                response.may_follow_success = may_follow_success;
             }
         }
 

@@ -28,6 +28,8 @@ pub(super) struct ScimResponse {
     etag: Option<String>,
     location: Option<String>,
     has_scim_media_type: bool,
+    /// The request was a repeat, and an earlier one may have been carried out. So a refusal proves nothing.
+    pub(super) may_follow_success: bool,
     /// Most requests succeed whatever it says.
     pub(super) body: Result<ParsedBody, BodyError>,
 }
@@ -44,7 +46,8 @@ impl ScimResponse {
         let location = header(reply.headers(), LOCATION);
         let has_scim_media_type =
             header(reply.headers(), CONTENT_TYPE).is_some_and(|kind| kind.starts_with(MEDIA_TYPE));
-        Self { status, retry_after, etag, location, has_scim_media_type, body: read_body(reply, keep).await }
+        let body = read_body(reply, keep).await;
+        Self { status, retry_after, etag, location, has_scim_media_type, may_follow_success: false, body }
     }
 
     pub(super) const fn status(&self) -> u16 {

@@ -73,7 +73,9 @@ impl Provisioner<'_> {
             (_, Purpose::Revoke) => self.peer.write(method, subject, id, etag, body).await?,
             _ => self.peer.write_with_proof(method, subject, id, etag, body).await?,
         };
-        if response.is_conclusive() {
+        if response.may_follow_success {
+            self.known(change).give_up_on_answer();
+        } else if response.is_conclusive() {
             self.known(change).withdraw();
         }
         Ok(response)

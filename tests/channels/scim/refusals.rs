@@ -10,7 +10,9 @@ use serde_json::{Value, json};
 use crate::scim::fixture::SOON;
 use crate::scim::front::Request;
 use crate::scim::mock::{PLAIN, Profile};
-use crate::scim::site::{DISABLE, ENABLE, RENAME, Site, is_change, is_patch, operation, reply, sends_whole_list};
+use crate::scim::site::{
+    DISABLE, ENABLE, HIDDEN_MEMBERS, RENAME, Site, is_change, is_patch, operation, reply, sends_whole_list,
+};
 use support::eventually;
 
 const SCIM_404: &str = r#"{"schemas":["urn:ietf:params:scim:api:messages:2.0:Error"],"status":"404"}"#;
@@ -152,29 +154,32 @@ async fn an_empty_200_is_not_believed_if_its_probe_gets_503() {
 }
 
 #[tokio::test]
-async fn a_joiner_can_leave_if_a_rate_limit_refuses_the_repeat_of_an_empty_200() {
+async fn a_joiner_can_leave_if_the_repeat_of_an_empty_200_is_refused() {
     let rewrites = |request: &Request, answer: &mut (String, Value)| {
         if is_patch(request) {
             *answer = ("200 OK".into(), Value::Null);
         }
     };
-    let site = Site::new(Profile { rewrites, ..PLAIN }).await;
-    let ([.., eve], staff) = site.staff().await;
-    site.take_up(|request, mock| {
-        let is_repeat = operation(request).0 == "add" && mock.members("Staff").len() == 3;
-        is_repeat.then(|| reply("429 Too Many Requests", ""))
-    });
+    for (profile, head) in [(PLAIN, "429 Too Many Requests"), (HIDDEN_MEMBERS, "400 Bad Request")] {
+        let site = Site::new(Profile { rewrites, ..profile }).await;
+        let ([.., eve], staff) = site.staff().await;
+        site.take_up(move |request, mock| {
+            let is_repeat = is_change(request) && operation(request).0 != "remove" && mock.members("Staff").len() == 3;
+            is_repeat.then(|| reply(head, ""))
+        });
 
-    site.world.join(staff, eve).await;
-    let subsystem = site.world.start().await;
-    eventually(SOON, "an attempt has ended", async || site.last_end().await != "pending").await;
-    subsystem.shut_down().await;
-    assert_eq!(site.mock.members("Staff"), ["ada", "ben", "eve"]);
+        site.world.join(staff, eve).await;
+        let subsystem = site.world.start().await;
+        eventually(SOON, "an attempt has ended", async || site.last_end().await != "pending").await;
+        subsystem.shut_down().await;
+        assert!(site.front.requests().into_iter().filter(is_patch).count() > 1, "the join was repeated");
+        assert_eq!(site.mock.members("Staff"), ["ada", "ben", "eve"]);
 
-    site.world.leave(staff, eve).await;
-    site.deliver().await;
+        site.world.leave(staff, eve).await;
+        site.deliver().await;
 
-    assert_eq!(site.mock.members("Staff"), ["ada", "ben"]);
+        assert_eq!(site.mock.members("Staff"), ["ada", "ben"], "after {head}");
+    }
 }
 
 #[tokio::test]

@@ -226,7 +226,7 @@ impl Known {
     }
 
     /// Makes all unknown that the request in flight names.
-    fn give_up_on_answer(&mut self) {
+    pub(super) fn give_up_on_answer(&mut self) {
         let Some((request, time)) = self.in_flight.take() else { return };
         self.etag = None;
         request.attributes.iter().for_each(|name| self.forget_attribute(name));
