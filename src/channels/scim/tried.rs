@@ -67,6 +67,8 @@ impl Tried {
     pub(super) fn note_reply(&mut self, request: Request, reply: Reply) {
         self.has_sent_revocation |= request.purpose == Purpose::Revoke;
         self.is_copy_current &= !matches!(reply.answer, Answer::Accepted | Answer::Pending);
+        // A refused joiner may be a member already, and only a later read settles that.
+        self.is_copy_current &= !(request.form == Form::Add && reply.answer == Answer::Refused);
 
         if reply.answer == Answer::Accepted && !self.accepted.contains(&request.form) {
             self.accepted.push(request.form);

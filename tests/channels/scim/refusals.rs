@@ -21,6 +21,12 @@ fn is_probe(request: &Request) -> bool {
     request.target.contains("count=")
 }
 
+fn confirm_with_empty_200(request: &Request, answer: &mut (String, Value)) {
+    if is_patch(request) {
+        *answer = ("200 OK".into(), Value::Null);
+    }
+}
+
 fn sets_new_user_name(request: &Request) -> bool {
     let mut operations = request.body["Operations"].as_array().into_iter().flatten();
     request.body["userName"] == "ida" || operations.any(|operation| operation["path"] == "userName")
@@ -155,13 +161,8 @@ async fn an_empty_200_is_not_believed_if_its_probe_gets_503() {
 
 #[tokio::test]
 async fn a_joiner_can_leave_if_the_repeat_of_an_empty_200_is_refused() {
-    let rewrites = |request: &Request, answer: &mut (String, Value)| {
-        if is_patch(request) {
-            *answer = ("200 OK".into(), Value::Null);
-        }
-    };
     for (profile, head) in [(PLAIN, "429 Too Many Requests"), (HIDDEN_MEMBERS, "400 Bad Request")] {
-        let site = Site::new(Profile { rewrites, ..profile }).await;
+        let site = Site::new(Profile { rewrites: confirm_with_empty_200, ..profile }).await;
         let ([.., eve], staff) = site.staff().await;
         site.take_up(move |request, mock| {
             let is_repeat = is_change(request) && operation(request).0 != "remove" && mock.members("Staff").len() == 3;
@@ -180,6 +181,25 @@ async fn a_joiner_can_leave_if_the_repeat_of_an_empty_200_is_refused() {
 
         assert_eq!(site.mock.members("Staff"), ["ada", "ben"], "after {head}");
     }
+}
+
+#[tokio::test]
+async fn two_hidden_joiners_count_as_members_if_their_repeat_is_refused_as_a_duplicate() {
+    let site = Site::new(Profile { rewrites: confirm_with_empty_200, ..HIDDEN_MEMBERS }).await;
+    let ([.., eve], staff) = site.staff().await;
+    let zoe = site.world.account("zoe").await;
+    site.deliver().await;
+    site.take_up(|request, mock| {
+        let is_repeat = is_change(request) && mock.members("Staff").len() == 4;
+        is_repeat.then(|| reply("409 Conflict", r#"{"scimType":"uniqueness"}"#))
+    });
+
+    site.world.join(staff, eve).await;
+    site.world.join(staff, zoe).await;
+    site.deliver().await;
+
+    assert_eq!(site.mock.members("Staff"), ["ada", "ben", "eve", "zoe"]);
+    assert_eq!(site.last_end().await, "succeeded");
 }
 
 #[tokio::test]
