@@ -147,14 +147,20 @@ async fn a_claim_does_not_read_the_finished_deliveries_of_a_backlog_again() {
     };
     let first = pages_of_a_round(40).await;
     pages_of_a_round(3000).await;
+
     // A claim marks index entries as dead, but only after the older transactions of other tests have ended.
     let last: String = sqlx::query_scalar("select pg_current_xact_id()::text").fetch_one(pool).await.unwrap();
+    let quiet = postrider_actors::laws::channel_named("quiet").name;
     eventually(2 * SOON, "no older transaction runs", async || {
+        // Keep the queue's session open. A new one would also have to wait for the snapshots of other databases.
+        explained.queue.claim(&quiet, 1.try_into().unwrap(), SOON, Search::All).await.unwrap();
         let is_past = sqlx::query_scalar("select pg_snapshot_xmin(pg_current_snapshot()) > $1::xid8").bind(&last);
         is_past.fetch_one(pool).await.unwrap()
     })
     .await;
     sqlx::raw_sql("checkpoint").execute(pool).await.unwrap(); // their commits must be on the disk too
+    explained.plans.take();
+
     pages_of_a_round(40).await;
     let later = pages_of_a_round(40).await;
     assert!(later <= 2 * first, "pages of a claim: {first} at first, {later} later");
