@@ -10,11 +10,11 @@ use postrider::channels::scim::{ScimPayload, Subject, destinations, synchronise}
 use postrider::identity::{
     AccountChanged, AccountId, DestinationId, GroupChanged, ReferenceDirectory, account_changed,
 };
-use postrider::queue::{self, Effect, Operator, Reads, audit};
+use postrider::queue::{self, Effect, Operator, Reads, Relocation, audit};
 use postrider::{
     Channel, ChannelPolicy, Channels, NewDelivery, Occurred, RecordError, Recorder, Subsystem, SubsystemConfig,
 };
-use postrider_actors::{AuditPolicy, Backoff, DeliveryId, EngineConfig, Reason, Transport};
+use postrider_actors::{AuditPolicy, Backoff, ChannelName, DeliveryId, EngineConfig, Reason, Transport};
 use sqlx::PgConnection;
 
 use crate::clock::patient_engine;
@@ -403,6 +403,28 @@ async fn a_failure_that_is_cancelled_before_its_commit_ends_only_once() {
     site.world.deliver().await;
     assert_eq!(site.mock.named("eve")["active"], true);
     assert_keys_are_sound(&site.world).await;
+}
+
+#[tokio::test]
+async fn a_failure_that_is_moved_before_its_commit_keeps_its_key_in_the_other_channel() {
+    let site = Imitated::new(PLAIN).await;
+    site.world.database.execute("select postrider.put_account('7', 'ida', null)").await;
+    let head = DeliveryId::from_uuid(
+        site.world.database.scalar("select id from postrider.deliveries where ordinal = 1").await,
+    );
+    let [from, to] = ["scim", "other"].map(|name| name.parse::<ChannelName>().unwrap());
+    let operator = Operator::new("olga").unwrap();
+
+    let mut transaction = site.world.pool().begin().await.unwrap();
+    assert_eq!(queue::expire(&mut transaction, &[(head, Reason::Timeout)]).await.unwrap(), [head]);
+    let mut progress = Relocation::default();
+    while !progress.done {
+        progress = queue::relocate(&mut transaction, (&from, &to), progress, &operator).await.unwrap();
+    }
+    transaction.commit().await.unwrap();
+
+    let ordered = "select count(ordering_key) from postrider.deliveries where channel = 'other' and status = 'failed'";
+    assert_eq!(site.world.database.scalar::<i64>(ordered).await, 1);
 }
 
 #[tokio::test]
