@@ -67,8 +67,8 @@ impl Tried {
     pub(super) fn note_reply(&mut self, request: Request, reply: Reply) {
         self.has_sent_revocation |= request.purpose == Purpose::Revoke;
         self.is_copy_current &= !matches!(reply.answer, Answer::Accepted | Answer::Pending);
-        // A refused joiner may be a member already, and only a later read settles that.
-        self.is_copy_current &= !(request.form == Form::Add && reply.answer == Answer::Refused);
+        // Only a later read lets a duplicate count as a member.
+        self.is_copy_current &= !is_duplicate_join(&request, &reply);
 
         if reply.answer == Answer::Accepted && !self.accepted.contains(&request.form) {
             self.accepted.push(request.form);
@@ -89,9 +89,7 @@ impl Tried {
 
     /// The joiners who were refused because they are members already, unless `shown` says otherwise.
     pub(super) fn members_already(&self, shown: &Shown) -> RemoteIds {
-        let duplicates = self.refusals_of(&[Purpose::Join]).filter(|(request, reply)| {
-            request.form == Form::Add && reply.outcome == Outcome::failed(Reason::Uniqueness)
-        });
+        let duplicates = self.refusals.iter().filter(|(request, reply)| is_duplicate_join(request, reply));
         let ids = duplicates.flat_map(|(request, _)| request.ids.iter());
         ids.filter(|id| shown.members.is_empty() || shown.members.contains(id)).collect()
     }
@@ -107,4 +105,10 @@ impl Tried {
             false => request.form == Form::Put && reply.answer == Answer::Unsupported,
         })
     }
+}
+
+fn is_duplicate_join(request: &Request, reply: &Reply) -> bool {
+    request.purpose == Purpose::Join
+        && request.form == Form::Add
+        && reply.outcome == Outcome::failed(Reason::Uniqueness)
 }

@@ -112,12 +112,14 @@ async fn the_deletion_of_a_missing_user_ends_at_one_request_a_second() {
 
     // Limiters differ in how they refuse, and some round the wait down.
     let heads = ["429 Too Many Requests\r\nRetry-After: 0", "503 Service Unavailable"];
-    let (mut refusals, mut last_answer) = (heads.into_iter().cycle(), None::<Instant>);
+    let mut refusals = heads.into_iter().cycle();
+    let mut next_answer = Some(Instant::now());
     site.take_up(move |request, _| {
-        if last_answer.is_some_and(|last| last.elapsed() < Duration::from_secs(1)) {
+        // The request after an answer is always refused, so that a slow machine meets the limit too.
+        if Instant::now() < *next_answer.get_or_insert_with(|| Instant::now() + Duration::from_secs(1)) {
             return refusals.next().map(|head| reply(head, ""));
         }
-        last_answer = Some(Instant::now());
+        next_answer = None;
         (!is_probe(request)).then(|| reply("404 Not Found", SCIM_404))
     });
     site.world.purge(eve).await;
@@ -185,21 +187,25 @@ async fn a_joiner_can_leave_if_the_repeat_of_an_empty_200_is_refused() {
 
 #[tokio::test]
 async fn two_hidden_joiners_count_as_members_if_their_repeat_is_refused_as_a_duplicate() {
-    let site = Site::new(Profile { rewrites: confirm_with_empty_200, ..HIDDEN_MEMBERS }).await;
-    let ([.., eve], staff) = site.staff().await;
-    let zoe = site.world.account("zoe").await;
-    site.deliver().await;
-    site.take_up(|request, mock| {
-        let is_repeat = is_change(request) && mock.members("Staff").len() == 4;
-        is_repeat.then(|| reply("409 Conflict", r#"{"scimType":"uniqueness"}"#))
-    });
+    // Without a reason, only a search can show that they are members.
+    let searchable = Profile { user_filters: &["externalId", "groups.value"], ..HIDDEN_MEMBERS };
+    for (profile, refusal) in [(HIDDEN_MEMBERS, r#"{"scimType":"uniqueness"}"#), (searchable, "")] {
+        let site = Site::new(Profile { rewrites: confirm_with_empty_200, ..profile }).await;
+        let ([.., eve], staff) = site.staff().await;
+        let zoe = site.world.account("zoe").await;
+        site.deliver().await;
+        site.take_up(move |request, mock| {
+            let is_repeat = is_change(request) && mock.members("Staff").len() == 4;
+            is_repeat.then(|| reply("409 Conflict", refusal))
+        });
 
-    site.world.join(staff, eve).await;
-    site.world.join(staff, zoe).await;
-    site.deliver().await;
+        site.world.join(staff, eve).await;
+        site.world.join(staff, zoe).await;
+        site.deliver().await;
 
-    assert_eq!(site.mock.members("Staff"), ["ada", "ben", "eve", "zoe"]);
-    assert_eq!(site.last_end().await, "succeeded");
+        assert_eq!(site.mock.members("Staff"), ["ada", "ben", "eve", "zoe"]);
+        assert_eq!(site.last_end().await, "succeeded", "after the refusal `{refusal}`");
+    }
 }
 
 #[tokio::test]

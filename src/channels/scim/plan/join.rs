@@ -64,7 +64,7 @@ fn try_form(situation: &Situation<'_>, form: Form, joiners: &RemoteIds, is_patie
     if is_unsupported || !passed.iter().any(|id| joiners.contains(id)) {
         return None;
     }
-    if !tried.is_copy_current {
+    if !tried.is_copy_current || !tried.has_full_copy {
         return Some(Step::Read(Read::Resource { may_search: true }));
     }
     let mut refused =

@@ -25,6 +25,8 @@ struct Attempt {
     known: Known,
     tried: Tried,
     now: i64,
+    /// The reason that the destination gives for each refusal.
+    refusal: Reason,
 }
 
 impl Attempt {
@@ -32,7 +34,8 @@ impl Attempt {
     fn first(wanted: &str) -> Self {
         let mut known = Known::created("g".into(), None, &group(""), START);
         known.confirm_members(&ids("a b"));
-        Self { desired: group(wanted), known, tried: Tried::default(), now: START }.later(0, wanted)
+        Self { desired: group(wanted), known, tried: Tried::default(), now: START, refusal: Reason::InvalidValue }
+            .later(0, wanted)
     }
 
     /// The next attempt has only the stored link.
@@ -40,11 +43,11 @@ impl Attempt {
         let (desired, now) = (group(wanted), self.now + seconds);
         let mut link = self.known.to_link();
         link.revocation.0 = serde_json::from_value(serde_json::json!(link.revocation.0)).unwrap_or_default();
-        Self { known: Known::new(&link, &desired, now), desired, tried: Tried::default(), now }
+        Self { known: Known::new(&link, &desired, now), desired, tried: Tried::default(), now, ..self }
     }
 
     fn step(&self) -> Step {
-        let Self { desired, known, tried, now } = self;
+        let Self { desired, known, tried, now, .. } = self;
         let quirks = DestinationQuirks { declared_patch: Some(Some(true)), ..DestinationQuirks::default() };
         next(&Situation {
             desired,
@@ -69,7 +72,7 @@ impl Attempt {
 
         self.known.before(&request, self.now);
         if answer != Answer::Pending {
-            let outcome = if answer.is_done() { Outcome::Succeeded } else { Outcome::failed(Reason::InvalidValue) };
+            let outcome = if answer.is_done() { Outcome::Succeeded } else { Outcome::failed(self.refusal) };
             let reply = Reply { answer, status: 400, outcome, etag: None, is_unproven: false };
             self.known.after(&request, &reply, &self.desired, self.now);
             self.tried.note_reply(request.clone(), reply);
@@ -182,6 +185,64 @@ fn a_whole_list_is_tried_before_each_of_many_joiners_is_refused_alone() {
     attempt.read("a b");
 
     attempt.send(Form::MemberList, &joiners.join(" "), Answer::Accepted);
+}
+
+#[test]
+fn the_group_is_not_read_again_for_each_of_many_refused_joiners() {
+    let joiners: Vec<String> = (10..40).map(|number| format!("j{number}")).collect();
+    let mut attempt = Attempt::first(&format!("a b {}", joiners.join(" ")));
+
+    let mut reads = 0;
+    loop {
+        match attempt.step() {
+            Step::Send(request) => {
+                let named: Vec<&str> = request.ids.iter().collect();
+                attempt.send(request.form, &named.join(" "), Answer::Refused);
+            }
+            Step::Read(Read::User(id)) => {
+                attempt.tried.users.insert(id, UserState::Present);
+            }
+            Step::Read(_) => {
+                attempt.read("a b");
+                reads += 1;
+            }
+            _ => break,
+        }
+    }
+
+    assert_eq!((attempt.tried.users.len(), reads), (joiners.len(), 1));
+}
+
+#[test]
+fn a_read_settles_the_first_of_many_duplicates_before_the_others_are_sent() {
+    let joiners: Vec<String> = (10..40).map(|number| format!("j{number}")).collect();
+    let wanted = format!("a b {}", joiners.join(" "));
+    let mut attempt = Attempt { refusal: Reason::Uniqueness, ..Attempt::first(&wanted) };
+    attempt.send(Form::Add, &joiners.join(" "), Answer::Pending);
+
+    let mut attempt = attempt.later(60, &wanted);
+    attempt.read("");
+    for size in [30, 20] {
+        attempt.send(Form::Add, &joiners[..size].join(" "), Answer::Refused);
+    }
+    for joiner in &joiners[..10] {
+        attempt.send(Form::Add, joiner, Answer::Refused);
+    }
+
+    assert_eq!(attempt.step(), Step::Read(Read::Resource { may_search: true }));
+}
+
+#[test]
+fn a_refused_joiner_is_searched_for_if_the_read_before_has_shown_no_members() {
+    let mut attempt = Attempt::first("a b c");
+    attempt.send(Form::Add, "c", Answer::Pending);
+
+    let mut attempt = attempt.later(60, "a b c");
+    attempt.read("");
+    attempt.tried.has_full_copy = false;
+    attempt.send(Form::Add, "c", Answer::Refused);
+
+    assert_eq!(attempt.step(), Step::Read(Read::Resource { may_search: true }));
 }
 
 #[test]
