@@ -41,8 +41,12 @@ impl Provisioner<'_> {
     }
 
     pub(super) fn note_shown(&mut self, change: &mut Change<'_>, shown: Shown) {
+        let joiners = self.known(change).joiners(change.desired);
+        let duplicates = change.tried.members_already(&shown).filter(|id| joiners.contains(id));
+        self.has_progressed |= !duplicates.is_empty();
+        self.known(change).confirm_members(&duplicates);
+
         let now = self.clock.now();
-        self.known(change).confirm_members(&change.tried.members_already(&shown));
         self.known(change).observe(&shown, change.desired, now);
         change.tried.note_read(shown);
     }

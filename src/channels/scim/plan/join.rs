@@ -64,6 +64,12 @@ fn try_form(situation: &Situation<'_>, form: Form, joiners: &RemoteIds, is_patie
     if is_unsupported || !passed.iter().any(|id| joiners.contains(id)) {
         return None;
     }
+    // A read after each refusal would be slow. If there were only one at the end, a timeout would lose all its results.
+    let is_read_due = is_patient || waiting.is_empty() || may_be_about_all.is_multiple_of(MAX_REFUSED_MEMBERS);
+    if !is_read_due {
+        return None;
+    }
+
     if !tried.is_copy_current || !tried.has_full_copy {
         return Some(Step::Read(Read::Resource { may_search: true }));
     }
