@@ -43,8 +43,9 @@ impl Provisioner<'_> {
     pub(super) fn note_shown(&mut self, change: &mut Change<'_>, shown: Shown) {
         let joiners = self.known(change).joiners(change.desired);
         let duplicates = change.tried.members_already(&shown).filter(|id| joiners.contains(id));
-        self.has_progressed |= !duplicates.is_empty();
         self.known(change).confirm_members(&duplicates);
+        // The first attempt must count, because only a retry restores a lost joiner while members are dirty.
+        self.has_progressed |= self.is_retry() && !duplicates.is_empty();
 
         let now = self.clock.now();
         self.known(change).observe(&shown, change.desired, now);

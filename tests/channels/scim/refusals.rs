@@ -209,21 +209,21 @@ async fn two_hidden_joiners_count_as_members_if_their_repeat_is_refused_as_a_dup
 }
 
 #[tokio::test]
-async fn many_hidden_duplicates_cost_few_reads_and_no_attempt_that_a_rate_limit_ends() {
+async fn many_hidden_duplicates_cost_few_reads_and_one_backoff_under_a_rate_limit() {
     let site = Site::new(Profile { rewrites: confirm_with_empty_200, ..HIDDEN_MEMBERS }).await;
     let database = &site.world.database;
     database.execute("select postrider.put_account(n::text, 'user' || n, null) from generate_series(1, 30) n").await;
     database.execute("select postrider.put_group('g', 'Staff')").await;
     site.deliver().await;
 
-    // The first request adds them all. The limit is reached after more than ten were refused alone.
+    // The first request adds them all. Two attempts reach the limit, each after more than ten were refused alone.
     let mut changes = 0;
     site.take_up(move |request, _| {
         changes += usize::from(is_change(request));
         match changes {
             _ if !is_change(request) => None,
             1 => None,
-            16 => Some(reply("429 Too Many Requests\r\nRetry-After: 0", "")),
+            16 | 28 => Some(reply("429 Too Many Requests\r\nRetry-After: 0", "")),
             _ => Some(reply("409 Conflict", r#"{"scimType":"uniqueness"}"#)),
         }
     });
@@ -235,7 +235,7 @@ async fn many_hidden_duplicates_cost_few_reads_and_no_attempt_that_a_rate_limit_
     assert!(!ends.iter().any(|end| end.starts_with("failed")), "{ends:?} after {methods}");
 
     let attempts: i32 = database.scalar("select max(attempt) from postrider.deliveries").await;
-    assert_eq!(attempts, 1, "an attempt that has settled some duplicates does not count");
+    assert_eq!(attempts, 2, "a retry that has settled some duplicates does not count");
     assert!(methods.matches("GET").count() <= 12, "{methods}");
 }
 
