@@ -9,14 +9,16 @@ cd "$(dirname "$0")/../.."
 target=$1
 shift
 
-# These settings replace the build script of aws-lc-sys. `universal` selects the bindings that the script would select, and
+# These settings replace the build script of aws-lc-sys. `flags` are those that the script would set, and
 # aws-lc-rs requires `include`. Cargo knows the script by the crate's `links`, which contains the version.
 version=$(sed -n '/^name = "aws-lc-sys"$/ { n; s/^version = "\(.*\)"$/\1/p; }' Cargo.lock)
 script=target.$target.aws_lc_${version//./_}
-settings=(--config "$script.rustc-cfg=['universal']" --config "$script.include='unused'")
+flags="['universal', 'aws_lc_has_native_private_seed']"
+settings=(--config "$script.rustc-cfg=$flags" --config "$script.include='unused'")
 
-# psm and stacker have no `links`, so their build scripts must run. They get a compiler and an archiver that do no work.
+# The build scripts of other crates, such as psm and libmimalloc-sys, get compilers and an archiver that do no work.
 export "CC_${target//-/_}=true"
+export "CXX_${target//-/_}=true"
 export "AR_${target//-/_}=$PWD/scripts/check/empty-archive.sh"
 
 exec scripts/check/oldest-cargo.sh "${settings[@]}" check --locked --target "$target" "$@"
