@@ -41,15 +41,20 @@ impl Provisioner<'_> {
     }
 
     pub(super) fn note_shown(&mut self, change: &mut Change<'_>, shown: Shown) {
-        let joiners = self.known(change).joiners(change.desired);
-        let duplicates = change.tried.members_already(&shown).filter(|id| joiners.contains(id));
-        self.known(change).confirm_members(&duplicates);
-        // The first attempt must count, because only a retry restores a lost joiner while members are dirty.
-        self.has_progressed |= self.is_retry() && !duplicates.is_empty();
-
         let now = self.clock.now();
+        self.confirm_duplicates(change, &shown);
         self.known(change).observe(&shown, change.desired, now);
         change.tried.note_read(shown);
+    }
+
+    /// Counts the joiners who were refused as duplicates as members, unless `shown` says otherwise.
+    pub(super) fn confirm_duplicates(&mut self, change: &Change<'_>, shown: &Shown) {
+        let joiners = self.known(change).joiners(change.desired);
+        let duplicates = change.tried.members_already(shown).filter(|id| joiners.contains(id));
+        self.known(change).confirm_members(&duplicates);
+
+        // The first attempt must count, because only a retry restores a lost joiner while members are dirty.
+        self.has_progressed |= self.is_retry() && !duplicates.is_empty();
     }
 
     async fn read_methods(&mut self) -> StepResult<()> {

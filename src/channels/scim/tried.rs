@@ -24,6 +24,9 @@ pub(super) struct Tried {
     pub(super) is_copy_current: bool,
     /// Whether the last read has shown a group's members, or has searched for them.
     pub(super) has_full_copy: bool,
+    /// Whether an addition was refused since the last read. Its joiners may be members nevertheless, if PATCH is not
+    /// atomic as RFC 7644 3.5.2 demands. If the attempt ends before the read, only the next one finds that out.
+    pub(super) has_unread_refusal: bool,
     /// The results of the reads of single users, by remote id.
     pub(super) users: HashMap<String, UserState>,
     /// The joiners who get a delivery of their own instead of a request.
@@ -67,8 +70,7 @@ impl Tried {
     pub(super) fn note_reply(&mut self, request: Request, reply: Reply) {
         self.has_sent_revocation |= request.purpose == Purpose::Revoke;
         self.is_copy_current &= !matches!(reply.answer, Answer::Accepted | Answer::Pending);
-        // Only a later read lets a duplicate count as a member.
-        self.is_copy_current &= !is_duplicate_join(&request, &reply);
+        self.has_unread_refusal |= request.form == Form::Add && reply.answer == Answer::Refused;
 
         if reply.answer == Answer::Accepted && !self.accepted.contains(&request.form) {
             self.accepted.push(request.form);
@@ -79,7 +81,9 @@ impl Tried {
     }
 
     pub(super) fn note_read(&mut self, shown: Shown) {
-        (self.copy, self.is_copy_current) = (Some(shown), true);
+        self.copy = Some(shown);
+        self.is_copy_current = true;
+        self.has_unread_refusal = false;
     }
 
     /// The refusals of requests with one of these purposes.
@@ -89,9 +93,16 @@ impl Tried {
 
     /// The joiners who were refused because they are members already, unless `shown` says otherwise.
     pub(super) fn members_already(&self, shown: &Shown) -> RemoteIds {
-        let duplicates = self.refusals.iter().filter(|(request, reply)| is_duplicate_join(request, reply));
+        let duplicates = self.refusals_of(&[Purpose::Join]).filter(|(request, reply)| {
+            request.form == Form::Add && reply.outcome == Outcome::failed(Reason::Uniqueness)
+        });
         let ids = duplicates.flat_map(|(request, _)| request.ids.iter());
         ids.filter(|id| shown.members.is_empty() || shown.members.contains(id)).collect()
+    }
+
+    /// The last read, if it has found no members and is current. Another would not contradict a duplicate either.
+    pub(super) fn copy_without_members(&self) -> Option<&Shown> {
+        self.copy.as_ref().filter(|copy| self.is_copy_current && self.has_full_copy && copy.members.is_empty())
     }
 
     pub(super) fn has_accepted_patch(&self) -> bool {
@@ -105,10 +116,4 @@ impl Tried {
             false => request.form == Form::Put && reply.answer == Answer::Unsupported,
         })
     }
-}
-
-fn is_duplicate_join(request: &Request, reply: &Reply) -> bool {
-    request.purpose == Purpose::Join
-        && request.form == Form::Add
-        && reply.outcome == Outcome::failed(Reason::Uniqueness)
 }

@@ -43,6 +43,10 @@ impl Provisioner<'_> {
         let is_part = request.form.is_by_name() && !(request.purpose == Purpose::Revoke && reply.is_unproven);
         self.has_progressed |= reply.answer.is_done() && is_part && !is_split;
         change.tried.note_reply(request, reply);
+
+        if let Some(copy) = change.tried.copy_without_members().filter(|_| change.tried.has_unread_refusal) {
+            self.confirm_duplicates(change, copy);
+        }
         Ok(())
     }
 

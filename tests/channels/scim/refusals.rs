@@ -216,14 +216,14 @@ async fn many_hidden_duplicates_cost_few_reads_and_one_backoff_under_a_rate_limi
     database.execute("select postrider.put_group('g', 'Staff')").await;
     site.deliver().await;
 
-    // The first request adds them all. Two attempts reach the limit, each after more than ten were refused alone.
-    let mut changes = 0;
+    // The first request adds them all. The limit ends each attempt after a few refusals.
+    let mut changes = 0_usize;
     site.take_up(move |request, _| {
         changes += usize::from(is_change(request));
         match changes {
             _ if !is_change(request) => None,
             1 => None,
-            16 | 28 => Some(reply("429 Too Many Requests\r\nRetry-After: 0", "")),
+            _ if changes.is_multiple_of(8) => Some(reply("429 Too Many Requests\r\nRetry-After: 0", "")),
             _ => Some(reply("409 Conflict", r#"{"scimType":"uniqueness"}"#)),
         }
     });
@@ -236,7 +236,7 @@ async fn many_hidden_duplicates_cost_few_reads_and_one_backoff_under_a_rate_limi
 
     let attempts: i32 = database.scalar("select max(attempt) from postrider.deliveries").await;
     assert_eq!(attempts, 2, "a retry that has settled some duplicates does not count");
-    assert!(methods.matches("GET").count() <= 12, "{methods}");
+    assert!(methods.matches("GET").count() < 30, "fewer reads than duplicates: {methods}");
 }
 
 #[tokio::test]

@@ -28,6 +28,10 @@ pub(super) fn next(situation: &Situation<'_>) -> Step {
     if tried.copy.is_none() && situation.is_small() && joiners.iter().any(may_be_member) {
         return Step::Read(Read::Resource { may_search: false });
     }
+    // The other joiners may be members already too, and an attempt may be too short to send each.
+    if !tried.has_full_copy && has_met_member(situation) {
+        return Step::Read(Read::Resource { may_search: true });
+    }
     if !joiners.has_more_than(MAX_JOINERS_TO_PROVE)
         && let Some(id) = joiners.iter().find(|id| is_numbered_id(id) && !tried.users.contains_key(*id))
     {
@@ -41,6 +45,15 @@ pub(super) fn next(situation: &Situation<'_>) -> Step {
     let forms = situation.usable(forms);
     let find_step = |is_patient| forms.iter().find_map(|form| try_form(situation, *form, &proven, is_patient));
     find_step(false).or_else(|| find_step(true)).unwrap_or_else(|| Step::end(refusal(situation)))
+}
+
+/// Whether a joiner was refused who is likely to be a member already.
+fn has_met_member(Situation { known, tried, .. }: &Situation<'_>) -> bool {
+    tried.refusals_of(&[Purpose::Join]).any(|(request, reply)| {
+        let is_conflict = reply.status == 409 || reply.outcome == Outcome::failed(Reason::Uniqueness);
+        let is_in_doubt = request.ids.iter().any(|id| known.unknown_members().contains(id));
+        request.form == Form::Add && reply.answer == Answer::Refused && (is_conflict || is_in_doubt)
+    })
 }
 
 /// The next step with this form. After its refusals, the destination is asked what it has: a refused joiner may be a
@@ -64,13 +77,13 @@ fn try_form(situation: &Situation<'_>, form: Form, joiners: &RemoteIds, is_patie
     if is_unsupported || !passed.iter().any(|id| joiners.contains(id)) {
         return None;
     }
-    // A read after each refusal would be slow. If there were only one at the end, a timeout would lose all its results.
+    // While the form is useless, this is reached after each refusal. Reading so often would be slow.
     let is_read_due = is_patient || waiting.is_empty() || may_be_about_all.is_multiple_of(MAX_REFUSED_MEMBERS);
     if !is_read_due {
         return None;
     }
 
-    if !tried.is_copy_current || !tried.has_full_copy {
+    if !tried.is_copy_current || (form == Form::Add && tried.has_unread_refusal) {
         return Some(Step::Read(Read::Resource { may_search: true }));
     }
     let mut refused =

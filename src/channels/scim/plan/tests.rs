@@ -25,8 +25,6 @@ struct Attempt {
     known: Known,
     tried: Tried,
     now: i64,
-    /// The reason that the destination gives for each refusal.
-    refusal: Reason,
 }
 
 impl Attempt {
@@ -34,8 +32,7 @@ impl Attempt {
     fn first(wanted: &str) -> Self {
         let mut known = Known::created("g".into(), None, &group(""), START);
         known.confirm_members(&ids("a b"));
-        Self { desired: group(wanted), known, tried: Tried::default(), now: START, refusal: Reason::InvalidValue }
-            .later(0, wanted)
+        Self { desired: group(wanted), known, tried: Tried::default(), now: START }.later(0, wanted)
     }
 
     /// The next attempt has only the stored link.
@@ -43,11 +40,11 @@ impl Attempt {
         let (desired, now) = (group(wanted), self.now + seconds);
         let mut link = self.known.to_link();
         link.revocation.0 = serde_json::from_value(serde_json::json!(link.revocation.0)).unwrap_or_default();
-        Self { known: Known::new(&link, &desired, now), desired, tried: Tried::default(), now, ..self }
+        Self { known: Known::new(&link, &desired, now), desired, tried: Tried::default(), now }
     }
 
     fn step(&self) -> Step {
-        let Self { desired, known, tried, now, .. } = self;
+        let Self { desired, known, tried, now } = self;
         let quirks = DestinationQuirks { declared_patch: Some(Some(true)), ..DestinationQuirks::default() };
         next(&Situation {
             desired,
@@ -72,7 +69,7 @@ impl Attempt {
 
         self.known.before(&request, self.now);
         if answer != Answer::Pending {
-            let outcome = if answer.is_done() { Outcome::Succeeded } else { Outcome::failed(self.refusal) };
+            let outcome = if answer.is_done() { Outcome::Succeeded } else { Outcome::failed(Reason::InvalidValue) };
             let reply = Reply { answer, status: 400, outcome, etag: None, is_unproven: false };
             self.known.after(&request, &reply, &self.desired, self.now);
             self.tried.note_reply(request.clone(), reply);
@@ -210,26 +207,21 @@ fn the_group_is_not_read_again_for_each_of_many_refused_joiners() {
         }
     }
 
-    assert_eq!((attempt.tried.users.len(), reads), (joiners.len(), 1));
+    assert_eq!(attempt.tried.users.len(), joiners.len());
+    assert_eq!(reads, 3, "after each tenth refusal");
 }
 
 #[test]
-fn a_read_settles_the_first_of_many_duplicates_before_the_others_are_sent() {
-    let joiners: Vec<String> = (10..40).map(|number| format!("j{number}")).collect();
-    let wanted = format!("a b {}", joiners.join(" "));
-    let mut attempt = Attempt { refusal: Reason::Uniqueness, ..Attempt::first(&wanted) };
-    attempt.send(Form::Add, &joiners.join(" "), Answer::Pending);
-
-    let mut attempt = attempt.later(60, &wanted);
-    attempt.read("");
-    for size in [30, 20] {
-        attempt.send(Form::Add, &joiners[..size].join(" "), Answer::Refused);
+fn a_joiner_whom_a_refused_request_has_added_can_leave_although_the_group_was_read_before() {
+    let mut attempt = Attempt::first("a c d");
+    attempt.send(Form::MemberFilter, "b", Answer::Accepted);
+    attempt.read("a");
+    for joiners in ["c d", "c", "d"] {
+        attempt.send(Form::Add, joiners, Answer::Refused);
     }
-    for joiner in &joiners[..10] {
-        attempt.send(Form::Add, joiner, Answer::Refused);
-    }
+    attempt.read("a c");
 
-    assert_eq!(attempt.step(), Step::Read(Read::Resource { may_search: true }));
+    attempt.later(60, "a").send(Form::MemberFilter, "c", Answer::Accepted);
 }
 
 #[test]
