@@ -24,8 +24,8 @@ pub(super) struct Tried {
     pub(super) is_copy_current: bool,
     /// Whether the last read has shown a group's members, or has searched for them.
     pub(super) has_full_copy: bool,
-    /// Whether an addition was refused since the last read. Its joiners may be members nevertheless, if PATCH is not
-    /// atomic as RFC 7644 3.5.2 demands. If the attempt ends before the read, only the next one finds that out.
+    /// Whether an addition was refused since the last read. A destination that breaks RFC 7644 3.5.2 may have applied
+    /// a part of it. If the attempt ends before the read, only the next attempt finds that out.
     pub(super) has_unread_refusal: bool,
     /// The results of the reads of single users, by remote id.
     pub(super) users: HashMap<String, UserState>,

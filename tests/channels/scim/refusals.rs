@@ -209,6 +209,28 @@ async fn two_hidden_joiners_count_as_members_if_their_repeat_is_refused_as_a_dup
 }
 
 #[tokio::test]
+async fn a_first_joiner_of_an_empty_group_who_is_refused_as_not_unique_is_reported() {
+    let site = Site::new(PLAIN).await;
+    let database = &site.world.database;
+    database.execute("select postrider.put_account(n::text, 'user' || n, null) from generate_series(1, 2) n").await;
+    database.execute("select postrider.put_group('g', 'Staff')").await;
+    site.deliver().await;
+
+    // The joiner with the lower id is sent first.
+    let ids = ["user1", "user2"].map(|name| site.mock.named(name)["id"].to_string());
+    let first = ids.into_iter().min().unwrap();
+    site.take_up(move |request, _| {
+        request.body.to_string().contains(&first).then(|| reply("409 Conflict", r#"{"scimType":"uniqueness"}"#))
+    });
+    database.execute("select postrider.put_member('g', n::text) from generate_series(1, 2) n").await;
+    site.deliver().await;
+
+    assert_eq!(site.mock.members("Staff").len(), 1);
+    let ends = site.world.ends().await;
+    assert!(ends.contains(&"failed uniqueness".to_owned()), "{ends:?}");
+}
+
+#[tokio::test]
 async fn many_hidden_duplicates_cost_few_reads_and_one_backoff_under_a_rate_limit() {
     let site = Site::new(Profile { rewrites: confirm_with_empty_200, ..HIDDEN_MEMBERS }).await;
     let database = &site.world.database;

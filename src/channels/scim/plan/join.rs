@@ -49,10 +49,13 @@ pub(super) fn next(situation: &Situation<'_>) -> Step {
 
 /// Whether a joiner was refused who is likely to be a member already.
 fn has_met_member(Situation { known, tried, .. }: &Situation<'_>) -> bool {
+    // The read of a group that really is empty would pass any conflict as a duplicate.
+    let has_members = !known.members().is_empty() || known.has_hidden_members();
+
     tried.refusals_of(&[Purpose::Join]).any(|(request, reply)| {
         let is_conflict = reply.status == 409 || reply.outcome == Outcome::failed(Reason::Uniqueness);
         let is_in_doubt = request.ids.iter().any(|id| known.unknown_members().contains(id));
-        request.form == Form::Add && reply.answer == Answer::Refused && (is_conflict || is_in_doubt)
+        request.form == Form::Add && reply.answer == Answer::Refused && ((is_conflict && has_members) || is_in_doubt)
     })
 }
 
@@ -83,7 +86,8 @@ fn try_form(situation: &Situation<'_>, form: Form, joiners: &RemoteIds, is_patie
         return None;
     }
 
-    if !tried.is_copy_current || (form == Form::Add && tried.has_unread_refusal) {
+    let has_failed_read = tried.copy.as_ref().is_some_and(|copy| copy.failure.is_some());
+    if !tried.is_copy_current || (form == Form::Add && tried.has_unread_refusal && !has_failed_read) {
         return Some(Step::Read(Read::Resource { may_search: true }));
     }
     let mut refused =

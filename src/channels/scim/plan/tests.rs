@@ -225,6 +225,15 @@ fn a_joiner_whom_a_refused_request_has_added_can_leave_although_the_group_was_re
 }
 
 #[test]
+fn a_read_that_has_failed_is_not_repeated_for_a_refused_joiner() {
+    let mut attempt = Attempt::first("a b c");
+    attempt.tried.note_read(Shown { failure: Some(Outcome::retry(Reason::Timeout)), ..Shown::default() });
+    attempt.send(Form::Add, "c", Answer::Refused);
+
+    assert_eq!(attempt.step(), Step::Read(Read::User("c".into())));
+}
+
+#[test]
 fn a_refused_joiner_is_searched_for_if_the_read_before_has_shown_no_members() {
     let mut attempt = Attempt::first("a b c");
     attempt.send(Form::Add, "c", Answer::Pending);
