@@ -212,6 +212,7 @@ impl<'a> Provisioner<'a> {
                 quirks: DestinationQuirks { declared_patch: self.declared_patch, ..self.peer.quirks() },
                 method: self.method,
                 has_rate_limit: self.settings.has_rate_limit,
+                is_retry: self.is_retry(),
                 now: self.clock.now(),
             });
 

@@ -232,7 +232,8 @@ impl Provisioner<'_> {
     /// Leaves the joiners whom the destination has lost to deliveries of their own, which restore them.
     ///
     /// That marks their memberships. If the group's delivery for those marks restored them again, that could go on for
-    /// ever, without any wait.
+    /// ever, without any wait. A deferred attempt does not make the next one a retry. So if it has left members dirty,
+    /// a lost joiner fails the delivery.
     pub(super) fn leave_out_lost_joiners(&mut self, change: &mut Change<'_>) {
         if !self.links[change.link].may_restore_members && !self.is_retry() {
             return;

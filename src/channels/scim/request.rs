@@ -1,6 +1,6 @@
 //! The requests that change a linked resource, and the answers that they can get.
 
-use postrider_actors::Outcome;
+use postrider_actors::{Outcome, Reason};
 use serde::{Deserialize, Serialize};
 
 use super::remote_ids::RemoteIds;
@@ -88,6 +88,12 @@ impl Request {
         };
         may_be_about_one && self.ids.has_more_than(1)
     }
+
+    /// Whether some joiners may be members despite the refusal. RFC 7644 3.5.2 forbids that, but nothing shows whether
+    /// a destination keeps to it.
+    pub(super) fn may_be_applied_in_part(&self, answer: Answer) -> bool {
+        self.form == Form::Add && answer == Answer::Refused && self.is_split_by(answer)
+    }
 }
 
 /// The meaning of a response, from the best to the worst. Links store these names too.
@@ -130,4 +136,12 @@ pub(super) struct Reply {
     pub(super) etag: Option<String>,
     /// Whether a success came without a sign of SCIM, so that a proxy may have sent it.
     pub(super) is_unproven: bool,
+}
+
+impl Reply {
+    /// Whether the refusal is about the request's rights or form, and not about a value in it.
+    pub(super) const fn forbids_request(&self) -> bool {
+        let Outcome::Failed { reason } = self.outcome else { return false };
+        self.status == 403 || matches!(reason, Reason::Mutability | Reason::InvalidPath | Reason::InvalidSyntax)
+    }
 }

@@ -24,9 +24,6 @@ pub(super) struct Tried {
     pub(super) is_copy_current: bool,
     /// Whether the last read has shown a group's members, or has searched for them.
     pub(super) has_full_copy: bool,
-    /// Whether an addition was refused since the last read. A destination that breaks RFC 7644 3.5.2 may have applied
-    /// a part of it. If the attempt ends before the read, only the next attempt finds that out.
-    pub(super) has_unread_refusal: bool,
     /// The results of the reads of single users, by remote id.
     pub(super) users: HashMap<String, UserState>,
     /// The joiners who get a delivery of their own instead of a request.
@@ -70,7 +67,7 @@ impl Tried {
     pub(super) fn note_reply(&mut self, request: Request, reply: Reply) {
         self.has_sent_revocation |= request.purpose == Purpose::Revoke;
         self.is_copy_current &= !matches!(reply.answer, Answer::Accepted | Answer::Pending);
-        self.has_unread_refusal |= request.form == Form::Add && reply.answer == Answer::Refused;
+        self.is_copy_current &= !request.may_be_applied_in_part(reply.answer);
 
         if reply.answer == Answer::Accepted && !self.accepted.contains(&request.form) {
             self.accepted.push(request.form);
@@ -83,7 +80,6 @@ impl Tried {
     pub(super) fn note_read(&mut self, shown: Shown) {
         self.copy = Some(shown);
         self.is_copy_current = true;
-        self.has_unread_refusal = false;
     }
 
     /// The refusals of requests with one of these purposes.
@@ -91,7 +87,8 @@ impl Tried {
         self.refusals.iter().filter(move |(request, _)| purposes.contains(&request.purpose))
     }
 
-    /// The joiners who were refused because they are members already, unless `shown` says otherwise.
+    /// The joiners who were refused because they are members already, unless `shown` says otherwise. A group
+    /// that is empty looks like one that hides its members, so there a conflict of another kind is mistaken for this.
     pub(super) fn members_already(&self, shown: &Shown) -> RemoteIds {
         let duplicates = self.refusals_of(&[Purpose::Join]).filter(|(request, reply)| {
             request.form == Form::Add && reply.outcome == Outcome::failed(Reason::Uniqueness)
@@ -100,9 +97,14 @@ impl Tried {
         ids.filter(|id| shown.members.is_empty() || shown.members.contains(id)).collect()
     }
 
-    /// The last read, if it has found no members and is current. Another would not contradict a duplicate either.
-    pub(super) fn copy_without_members(&self) -> Option<&Shown> {
-        self.copy.as_ref().filter(|copy| self.is_copy_current && self.has_full_copy && copy.members.is_empty())
+    /// Whether a read with a search may show members whom no read has shown yet. A failed read is not repeated.
+    pub(super) fn may_find_members(&self) -> bool {
+        !self.has_full_copy && self.copy.as_ref().is_none_or(|copy| copy.failure.is_none())
+    }
+
+    /// The last read, if another would show no more.
+    pub(super) fn current_full_copy(&self) -> Option<&Shown> {
+        self.copy.as_ref().filter(|_| self.is_copy_current && self.has_full_copy)
     }
 
     pub(super) fn has_accepted_patch(&self) -> bool {

@@ -14,6 +14,8 @@ use crate::outbound::Method;
 impl Provisioner<'_> {
     pub(super) async fn send(&mut self, change: &mut Change<'_>, request: Request) -> StepResult<()> {
         let response = self.write(change, &request).await?;
+        change.tried.is_copy_current &= !response.may_follow_success;
+
         let mut reply = to_reply(&response, self.known(change));
         if change.tried.find_remedy(&request, &reply, change.desired) {
             if reply.status == 412 {
@@ -44,7 +46,9 @@ impl Provisioner<'_> {
         self.has_progressed |= reply.answer.is_done() && is_part && !is_split;
         change.tried.note_reply(request, reply);
 
-        if let Some(copy) = change.tried.copy_without_members().filter(|_| change.tried.has_unread_refusal) {
+        if answer == Answer::Refused
+            && let Some(copy) = change.tried.current_full_copy()
+        {
             self.confirm_duplicates(change, copy);
         }
         Ok(())

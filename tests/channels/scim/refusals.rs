@@ -209,7 +209,25 @@ async fn two_hidden_joiners_count_as_members_if_their_repeat_is_refused_as_a_dup
 }
 
 #[tokio::test]
-async fn a_first_joiner_of_an_empty_group_who_is_refused_as_not_unique_is_reported() {
+async fn a_joiner_whose_repeat_is_refused_counts_as_a_member_although_the_group_was_read_before() {
+    let site = Site::new(Profile { rewrites: confirm_with_empty_200, ..PLAIN }).await;
+    let ([_, ben, eve], staff) = site.staff().await;
+    site.take_up(|request, mock| {
+        let is_repeat = is_change(request) && mock.members("Staff") == ["ada", "eve"];
+        is_repeat.then(|| reply("409 Conflict", ""))
+    });
+
+    // The read that follows Ben's removal comes before Eve's addition.
+    site.world.leave(staff, ben).await;
+    site.world.join(staff, eve).await;
+    site.deliver().await;
+
+    assert_eq!(site.mock.members("Staff"), ["ada", "eve"]);
+    assert_eq!(site.last_end().await, "succeeded");
+}
+
+#[tokio::test]
+async fn a_first_attempt_reports_a_conflict_in_an_empty_group_if_another_user_joins() {
     let site = Site::new(PLAIN).await;
     let database = &site.world.database;
     database.execute("select postrider.put_account(n::text, 'user' || n, null) from generate_series(1, 2) n").await;
@@ -228,6 +246,44 @@ async fn a_first_joiner_of_an_empty_group_who_is_refused_as_not_unique_is_report
     assert_eq!(site.mock.members("Staff").len(), 1);
     let ends = site.world.ends().await;
     assert!(ends.contains(&"failed uniqueness".to_owned()), "{ends:?}");
+}
+
+#[tokio::test]
+async fn a_returning_member_who_is_shown_and_refused_as_a_duplicate_needs_no_other_request() {
+    let site = Site::new(PLAIN).await;
+    let ([ada, ben, _], staff) = site.staff().await;
+    site.world.leave(staff, ben).await;
+    site.deliver().await;
+
+    // A read that shows Ben may be older than his removal, so it does not confirm him by itself.
+    site.mock.set("Staff", "members", site.users(&["ada", "ben"]));
+    site.take_up(|request, _| {
+        let is_addition = is_change(request) && operation(request).0 != "remove";
+        is_addition.then(|| reply("409 Conflict", r#"{"scimType":"uniqueness"}"#))
+    });
+    site.world.leave(staff, ada).await;
+    site.world.join(staff, ben).await;
+
+    assert_eq!((site.deliver().await, site.last_end().await), ("PATCH GET PATCH".into(), "succeeded".into()));
+    assert_eq!(site.mock.members("Staff"), ["ben"]);
+}
+
+#[tokio::test]
+async fn joiners_who_were_forbidden_raise_no_alarm_when_they_leave() {
+    let site = Site::new(PLAIN).await;
+    let database = &site.world.database;
+    database.execute("select postrider.put_account(n::text, 'user' || n, null) from generate_series(1, 2) n").await;
+    database.execute("select postrider.put_group('g', 'Staff')").await;
+    site.deliver().await;
+
+    site.answer(is_change, "403 Forbidden");
+    database.execute("select postrider.put_member('g', n::text) from generate_series(1, 2) n").await;
+    site.deliver().await;
+    assert_eq!(site.last_end().await, "failed 403");
+
+    database.execute("select postrider.remove_member('g', n::text) from generate_series(1, 2) n").await;
+
+    assert_eq!((site.deliver().await, site.last_end().await), (String::new(), "succeeded".into()));
 }
 
 #[tokio::test]

@@ -49,6 +49,9 @@ impl Known {
 
         let arrived = self.joiners(desired).filter(|id| shown.members.contains(id)).without(&self.progress.left);
         self.confirm_members(&arrived);
+        if is_listed {
+            self.progress.may_have_joined = self.progress.may_have_joined.filter(|id| shown.members.contains(id));
+        }
 
         // A read without the leavers is newer than the removal by value, if only that can have removed them.
         let absent = self.keeps_access.without(&shown.members);

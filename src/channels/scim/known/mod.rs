@@ -123,7 +123,8 @@ impl Known {
         self.keeps_access = if desired.is_removed || (desired.is_disabled() && !self.has(desired, ACTIVE_ATTRIBUTE)) {
             [self.remote_id.as_str()].into_iter().collect()
         } else {
-            self.members.union(&self.unknown).without(&desired.members).without(&desired.unproven_members)
+            let possible_members = self.members.union(&self.unknown).union(&self.progress.may_have_joined);
+            possible_members.without(&desired.members).without(&desired.unproven_members)
         };
 
         if self.progress.are_reads_fresh(now) {
@@ -200,6 +201,12 @@ impl Known {
             self.note_accepted(request);
         }
 
+        // A destination that forbids the request itself would refuse the removals too, and raise a false alarm.
+        if request.may_be_applied_in_part(reply.answer) && !reply.forbids_request() {
+            let ours = request.ids.without(&self.progress.to_restore);
+            self.progress.may_have_joined = self.progress.may_have_joined.union(&ours);
+        }
+
         let is_split = !request.ids.is_empty() && self.progress.adjust_batch_size(request, reply.answer);
         match request.purpose {
             Purpose::Revoke if !is_split => {
@@ -272,6 +279,7 @@ impl Known {
     pub(super) fn confirm_members(&mut self, ids: &RemoteIds) {
         self.members = self.members.union(&ids.without(&self.progress.to_restore));
         self.unknown = self.unknown.without(ids);
+        self.progress.may_have_joined = self.progress.may_have_joined.without(ids);
         self.progress.left = self.progress.left.without(ids);
         self.progress.to_restore = self.progress.to_restore.without(ids);
     }
@@ -280,6 +288,7 @@ impl Known {
     pub(super) fn forget_members(&mut self, ids: &RemoteIds) {
         self.members = self.members.without(ids);
         self.unknown = self.unknown.without(ids);
+        self.progress.may_have_joined = self.progress.may_have_joined.without(ids);
         self.keeps_access = self.keeps_access.without(ids);
     }
 
@@ -331,7 +340,9 @@ impl Known {
 
     /// Keeps a joiner whom the destination has lost in the link, so that her restoration finds the group.
     pub(super) fn await_member(&mut self, id: &str) {
-        self.unknown = self.unknown.union(&RemoteIds::from_iter([id]).without(&self.progress.to_restore));
+        let lost = RemoteIds::from_iter([id]);
+        self.unknown = self.unknown.union(&lost.without(&self.progress.to_restore));
+        self.progress.may_have_joined = self.progress.may_have_joined.without(&lost);
     }
 
     pub(super) fn note_gone(&mut self) {

@@ -29,6 +29,9 @@ pub(in crate::channels::scim) struct Progress {
     pub may_be_emptied: bool,
     /// The destination's own members from before that request. They are added again.
     pub to_restore: RemoteIds,
+    /// The joiners of requests that [may be applied in part](Request::may_be_applied_in_part), unless the request was
+    /// forbidden or a read has shown the members. Unlike unknown members, they only cause a removal if they leave.
+    pub may_have_joined: RemoteIds,
     /// The most members in one request, after a refusal of more.
     pub batch_size: Option<usize>,
     pub was_member_refused: bool,

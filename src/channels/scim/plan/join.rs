@@ -28,8 +28,9 @@ pub(super) fn next(situation: &Situation<'_>) -> Step {
     if tried.copy.is_none() && situation.is_small() && joiners.iter().any(may_be_member) {
         return Step::Read(Read::Resource { may_search: false });
     }
-    // The other joiners may be members already too, and an attempt may be too short to send each.
-    if !tried.has_full_copy && has_met_member(situation) {
+    // A refused joiner may be a member already, and so may the others. An attempt can be too short to send each.
+    let has_refused_joiner = tried.refusals_of(&[Purpose::Join]).any(|(_, reply)| reply.answer == Answer::Refused);
+    if situation.is_retry && has_refused_joiner && tried.may_find_members() {
         return Step::Read(Read::Resource { may_search: true });
     }
     if !joiners.has_more_than(MAX_JOINERS_TO_PROVE)
@@ -45,18 +46,6 @@ pub(super) fn next(situation: &Situation<'_>) -> Step {
     let forms = situation.usable(forms);
     let find_step = |is_patient| forms.iter().find_map(|form| try_form(situation, *form, &proven, is_patient));
     find_step(false).or_else(|| find_step(true)).unwrap_or_else(|| Step::end(refusal(situation)))
-}
-
-/// Whether a joiner was refused who is likely to be a member already.
-fn has_met_member(Situation { known, tried, .. }: &Situation<'_>) -> bool {
-    // The read of a group that really is empty would pass any conflict as a duplicate.
-    let has_members = !known.members().is_empty() || known.has_hidden_members();
-
-    tried.refusals_of(&[Purpose::Join]).any(|(request, reply)| {
-        let is_conflict = reply.status == 409 || reply.outcome == Outcome::failed(Reason::Uniqueness);
-        let is_in_doubt = request.ids.iter().any(|id| known.unknown_members().contains(id));
-        request.form == Form::Add && reply.answer == Answer::Refused && ((is_conflict && has_members) || is_in_doubt)
-    })
 }
 
 /// The next step with this form. After its refusals, the destination is asked what it has: a refused joiner may be a
@@ -80,14 +69,7 @@ fn try_form(situation: &Situation<'_>, form: Form, joiners: &RemoteIds, is_patie
     if is_unsupported || !passed.iter().any(|id| joiners.contains(id)) {
         return None;
     }
-    // While the form is useless, this is reached after each refusal. Reading so often would be slow.
-    let is_read_due = is_patient || waiting.is_empty() || may_be_about_all.is_multiple_of(MAX_REFUSED_MEMBERS);
-    if !is_read_due {
-        return None;
-    }
-
-    let has_failed_read = tried.copy.as_ref().is_some_and(|copy| copy.failure.is_some());
-    if !tried.is_copy_current || (form == Form::Add && tried.has_unread_refusal && !has_failed_read) {
+    if !tried.is_copy_current || tried.may_find_members() {
         return Some(Step::Read(Read::Resource { may_search: true }));
     }
     let mut refused =

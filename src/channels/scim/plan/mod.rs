@@ -37,6 +37,7 @@ pub(super) struct Situation<'a> {
     pub(super) method: ChangeMethod,
     /// Whether the operator limits the rate of the destination's attempts.
     pub(super) has_rate_limit: bool,
+    pub(super) is_retry: bool,
     /// The database's time, in seconds.
     pub(super) now: i64,
 }

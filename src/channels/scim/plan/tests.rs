@@ -53,6 +53,7 @@ impl Attempt {
             quirks,
             method: ChangeMethod::Automatic,
             has_rate_limit: false,
+            is_retry: *now > START,
             now: *now,
         })
     }
@@ -208,7 +209,7 @@ fn the_group_is_not_read_again_for_each_of_many_refused_joiners() {
     }
 
     assert_eq!(attempt.tried.users.len(), joiners.len());
-    assert_eq!(reads, 3, "after each tenth refusal");
+    assert_eq!(reads, 1);
 }
 
 #[test]
@@ -225,6 +226,44 @@ fn a_joiner_whom_a_refused_request_has_added_can_leave_although_the_group_was_re
 }
 
 #[test]
+fn a_joiner_of_a_refused_request_gets_a_removal_if_no_read_has_shown_the_members() {
+    let mut interrupted = Attempt::first("a b c d");
+    interrupted.send(Form::Add, "c d", Answer::Refused);
+    interrupted.later(1, "a b d").send(Form::MemberFilter, "c", Answer::Accepted);
+
+    let mut hidden = Attempt::first("a b c d");
+    for joiners in ["c d", "c", "d"] {
+        hidden.send(Form::Add, joiners, Answer::Refused);
+    }
+    hidden.read("");
+    hidden.known.finish(true, None);
+    hidden.later(600, "a b d").send(Form::MemberFilter, "c", Answer::Accepted);
+}
+
+#[test]
+fn a_joiner_of_a_refused_request_gets_no_removal_if_a_read_has_lacked_her() {
+    let mut attempt = Attempt::first("a b c d");
+    for joiners in ["c d", "c", "d"] {
+        attempt.send(Form::Add, joiners, Answer::Refused);
+    }
+    attempt.read("a b");
+
+    assert_eq!(attempt.later(600, "a b").step(), Step::DONE);
+}
+
+#[test]
+fn a_retry_reads_the_group_after_its_first_refused_joiner() {
+    let mut attempt = Attempt::first("a b c d e");
+    attempt.send(Form::Add, "c d e", Answer::Refused);
+
+    let mut attempt = attempt.later(10, "a b c d e");
+    attempt.send(Form::Add, "c", Answer::Refused);
+    attempt.read("a b c d");
+
+    attempt.send(Form::Add, "e", Answer::Accepted);
+}
+
+#[test]
 fn a_read_that_has_failed_is_not_repeated_for_a_refused_joiner() {
     let mut attempt = Attempt::first("a b c");
     attempt.tried.note_read(Shown { failure: Some(Outcome::retry(Reason::Timeout)), ..Shown::default() });
@@ -238,7 +277,7 @@ fn a_refused_joiner_is_searched_for_if_the_read_before_has_shown_no_members() {
     let mut attempt = Attempt::first("a b c");
     attempt.send(Form::Add, "c", Answer::Pending);
 
-    let mut attempt = attempt.later(60, "a b c");
+    let mut attempt = attempt.later(0, "a b c");
     attempt.read("");
     attempt.tried.has_full_copy = false;
     attempt.send(Form::Add, "c", Answer::Refused);
