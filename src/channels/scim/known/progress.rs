@@ -30,7 +30,7 @@ pub(in crate::channels::scim) struct Progress {
     /// The destination's own members from before that request. They are added again.
     pub to_restore: RemoteIds,
     /// The joiners of requests that [may be applied in part](Request::may_be_applied_in_part), unless the request was
-    /// forbidden or a read has shown the members. Unlike unknown members, they only cause a removal if they leave.
+    /// forbidden. Each stays until she is known to be in the group or out of it, and gets a removal if she leaves.
     pub may_have_joined: RemoteIds,
     /// The most members in one request, after a refusal of more.
     pub batch_size: Option<usize>,
