@@ -27,6 +27,17 @@ fn confirm_with_empty_200(request: &Request, answer: &mut (String, Value)) {
     }
 }
 
+/// A destination with the accounts user1, user2 and so on, and the empty group Staff. The host's id of the group is g.
+async fn site_with_empty_group(profile: Profile, accounts: i32) -> Site {
+    let site = Site::new(profile).await;
+    let put_accounts = "select postrider.put_account(n::text, 'user' || n, null) from generate_series(1, $1) n";
+    sqlx::query(put_accounts).bind(accounts).execute(site.world.pool()).await.unwrap();
+    site.world.database.execute("select postrider.put_group('g', 'Staff')").await;
+
+    site.deliver().await;
+    site
+}
+
 fn sets_new_user_name(request: &Request) -> bool {
     let mut operations = request.body["Operations"].as_array().into_iter().flatten();
     request.body["userName"] == "ida" || operations.any(|operation| operation["path"] == "userName")
@@ -228,11 +239,8 @@ async fn a_joiner_whose_repeat_is_refused_counts_as_a_member_although_the_group_
 
 #[tokio::test]
 async fn a_first_attempt_reports_a_conflict_in_an_empty_group_if_another_user_joins() {
-    let site = Site::new(PLAIN).await;
+    let site = site_with_empty_group(PLAIN, 2).await;
     let database = &site.world.database;
-    database.execute("select postrider.put_account(n::text, 'user' || n, null) from generate_series(1, 2) n").await;
-    database.execute("select postrider.put_group('g', 'Staff')").await;
-    site.deliver().await;
 
     // The joiner with the lower id is sent first.
     let ids = ["user1", "user2"].map(|name| site.mock.named(name)["id"].to_string());
@@ -270,11 +278,8 @@ async fn a_returning_member_who_is_shown_and_refused_as_a_duplicate_needs_no_oth
 
 #[tokio::test]
 async fn joiners_who_were_forbidden_raise_no_alarm_when_they_leave() {
-    let site = Site::new(PLAIN).await;
+    let site = site_with_empty_group(PLAIN, 2).await;
     let database = &site.world.database;
-    database.execute("select postrider.put_account(n::text, 'user' || n, null) from generate_series(1, 2) n").await;
-    database.execute("select postrider.put_group('g', 'Staff')").await;
-    site.deliver().await;
 
     site.answer(is_change, "403 Forbidden");
     database.execute("select postrider.put_member('g', n::text) from generate_series(1, 2) n").await;
@@ -288,11 +293,8 @@ async fn joiners_who_were_forbidden_raise_no_alarm_when_they_leave() {
 
 #[tokio::test]
 async fn many_hidden_duplicates_cost_few_reads_and_one_backoff_under_a_rate_limit() {
-    let site = Site::new(Profile { rewrites: confirm_with_empty_200, ..HIDDEN_MEMBERS }).await;
+    let site = site_with_empty_group(Profile { rewrites: confirm_with_empty_200, ..HIDDEN_MEMBERS }, 30).await;
     let database = &site.world.database;
-    database.execute("select postrider.put_account(n::text, 'user' || n, null) from generate_series(1, 30) n").await;
-    database.execute("select postrider.put_group('g', 'Staff')").await;
-    site.deliver().await;
 
     // The first request adds them all. The limit ends each attempt after a few refusals.
     let mut changes = 0_usize;
