@@ -2,6 +2,7 @@
  * The mail hooks of better-auth. It does not lend them its transaction, so the mail commits apart from its own change.
  * A crash in between loses the mail, and the user has to ask for another.
  */
+import { refuseUnknown } from "./options.js";
 import { HAS_CONNECTION } from "./recorder.js";
 // Each maximum age is better-auth's default for the life of the token.
 const KINDS = {
@@ -25,6 +26,7 @@ const LONGEST_WAIT = 250;
  * failure is only a process warning.
  */
 export function mailHooks(recorder, options = {}) {
+    refuseUnknown("mailHooks", options, ["templates", "customize"]);
     // better-auth only logs the error of a hook, so each mail would be lost.
     if (recorder[HAS_CONNECTION] === false) {
         throw new TypeError("The recorder of mailHooks has no connection. Pass recorder.on(pool).");

@@ -1,5 +1,6 @@
 /** Reads back the mail that a test has recorded. It needs no `serve`, but a role that may read Postrider's tables. */
 import { decoded } from "./attachments.js";
+import { refuseUnknown } from "./options.js";
 import { keyInEnvironment, SealError } from "./seal.js";
 import { run } from "./sql.js";
 /** Brackets belong to a link only in pairs, and the punctuation at its end belongs to the sentence. */
@@ -16,6 +17,7 @@ const statement = (parameter) => `
                   where b.id in (select (message ->> 'body')::uuid from mail)))`;
 /** The mail that waits, oldest first. Pass the transaction that recorded it, if that has not committed. */
 export async function recordedMail(connection, options = {}) {
+    refuseUnknown("recordedMail", options, ["sealKey", "to"]);
     const read = ({ messages, bodies }) => messages.map((message) => shown({ ...message, ...opened(message, bodies, options.sealKey) }));
     return run(connection, { statement, parameters: [options.to ?? null], read });
 }

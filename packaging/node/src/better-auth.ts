@@ -3,6 +3,7 @@
  * A crash in between loses the mail, and the user has to ask for another.
  */
 
+import { refuseUnknown } from "./options.js";
 import { HAS_CONNECTION, type Mail, type Recorder } from "./recorder.js";
 
 /** The kinds of mail, which are also the names of their templates. */
@@ -60,6 +61,7 @@ const LONGEST_WAIT = 250;
  * failure is only a process warning.
  */
 export function mailHooks(recorder: Recorder, options: HookOptions = {}): MailHooks {
+  refuseUnknown("mailHooks", options, ["templates", "customize"]);
   // better-auth only logs the error of a hook, so each mail would be lost.
   if (recorder[HAS_CONNECTION] === false) {
     throw new TypeError("The recorder of mailHooks has no connection. Pass recorder.on(pool).");

@@ -3,6 +3,7 @@
 import type { Content } from "./content.js";
 import { type Connection, isConnection } from "./drivers.js";
 import { mailCall } from "./mail.js";
+import { refuseUnknown } from "./options.js";
 import { outsideBatch } from "./prisma-batch.js";
 import { isClearMailMeant, keyInEnvironment, SealError, type SealKey } from "./seal.js";
 import { type Arguments, type Call, record, rowsCall, run, valueCall } from "./sql.js";
@@ -65,11 +66,11 @@ export interface Result {
   endedAt: Date | null;
 }
 
-/** One of your accounts, as SCIM and announcements need it. An omitted `active`, name or language keeps its value. */
+/** One of your accounts, as SCIM and announcements need it. An omitted property keeps its value. */
 export interface Account {
   id: Id;
   userName: string;
-  /** If it is omitted, the account loses its address. */
+  /** Null removes it. */
   address?: string | null;
   /** Null removes it. */
   givenName?: string | null;
@@ -115,6 +116,7 @@ export class Recorder {
       this.#connection = NO_CONNECTION;
       this.#sealKey = first?.sealKey;
     } else {
+      refuseUnknown("Recorder", options ?? {}, ["sealKey"]);
       this.#connection = first as Connection;
       this.#sealKey = options?.sealKey;
     }
@@ -146,52 +148,64 @@ export class Recorder {
   sendWebhook(
     event: { owner: Id; type: string; data: unknown; delay?: number; reference?: Id } & Traced,
   ): Promise<number> {
-    return this.#value("send_webhook", () => ({
-      owner: ["text", event.owner ?? null],
-      type: ["text", event.type ?? null],
-      data: ["jsonb", event.data ?? null],
-      delay: ["interval", event.delay],
-      traceparent: ["text", event.traceparent],
-      reference: ["text", event.reference],
-    }));
+    return this.#value("send_webhook", () => {
+      refuseUnknown("sendWebhook", event, ["owner", "type", "data", "delay", "traceparent", "reference"]);
+      return {
+        owner: ["text", event.owner ?? null],
+        type: ["text", event.type ?? null],
+        data: ["jsonb", event.data ?? null],
+        delay: ["interval", event.delay],
+        traceparent: ["text", event.traceparent],
+        reference: ["text", event.reference],
+      };
+    });
   }
 
   /** Tells the clients that are registered with Postrider, or one of them, and returns how many are told. */
   logOut(logout: { subject?: Id; session?: Id; client?: string } & Traced): Promise<number> {
-    return this.#value("log_out", () => ({
-      subject: ["text", logout.subject ?? null],
-      session: ["text", logout.session],
-      client: ["text", logout.client],
-      traceparent: ["text", logout.traceparent],
-    }));
+    return this.#value("log_out", () => {
+      refuseUnknown("logOut", logout, ["subject", "session", "client", "traceparent"]);
+      return {
+        subject: ["text", logout.subject ?? null],
+        session: ["text", logout.session],
+        client: ["text", logout.client],
+        traceparent: ["text", logout.traceparent],
+      };
+    });
   }
 
   /** Tells a client from your own registry, with the `sub` and `sid` that it knows. Returns the delivery's id. */
   logOutClient(
     logout: { client: string; uri: string; subject?: Id; session?: Id; algorithm?: string } & Traced,
   ): Promise<string> {
-    return this.#value("log_out_client", () => ({
-      client: ["text", logout.client ?? null],
-      uri: ["text", logout.uri ?? null],
-      subject: ["text", logout.subject ?? null],
-      session: ["text", logout.session],
-      algorithm: ["text", logout.algorithm],
-      traceparent: ["text", logout.traceparent],
-    }));
+    return this.#value("log_out_client", () => {
+      refuseUnknown("logOutClient", logout, ["client", "uri", "subject", "session", "algorithm", "traceparent"]);
+      return {
+        client: ["text", logout.client ?? null],
+        uri: ["text", logout.uri ?? null],
+        subject: ["text", logout.subject ?? null],
+        session: ["text", logout.session],
+        algorithm: ["text", logout.algorithm],
+        traceparent: ["text", logout.traceparent],
+      };
+    });
   }
 
   /** Records a security event for each stream that asked for it, and returns how many there are. */
   tellStreams(
     news: { event: string; subject: Id; details?: Record<string, string>; session?: Id; email?: string } & Traced,
   ): Promise<number> {
-    return this.#value("tell_streams", () => ({
-      event: ["text", news.event ?? null],
-      subject: ["text", news.subject ?? null],
-      details: ["jsonb", news.details],
-      session: ["text", news.session],
-      email: ["text", news.email],
-      traceparent: ["text", news.traceparent],
-    }));
+    return this.#value("tell_streams", () => {
+      refuseUnknown("tellStreams", news, ["event", "subject", "details", "session", "email", "traceparent"]);
+      return {
+        event: ["text", news.event ?? null],
+        subject: ["text", news.subject ?? null],
+        details: ["jsonb", news.details],
+        session: ["text", news.session],
+        email: ["text", news.email],
+        traceparent: ["text", news.traceparent],
+      };
+    });
   }
 
   /** Returns the state of these deliveries. Those that cleanup has deleted are left out. */
@@ -218,24 +232,38 @@ export class Recorder {
     address?: string;
     channels?: readonly string[];
   }): Promise<{ erased: number; remaining: number }> {
-    return this.#value("erase", () => ({
-      account: ["text", person.account],
-      address: ["text", person.address],
-      channels: ["text[]", person.channels],
-    }));
+    return this.#value("erase", () => {
+      refuseUnknown("erase", person, ["account", "address", "channels"]);
+      return {
+        account: ["text", person.account],
+        address: ["text", person.address],
+        channels: ["text[]", person.channels],
+      };
+    });
   }
 
   /** Creates or changes the copy of an account, and returns whether anything changed. */
   putAccount(account: Account): Promise<boolean> {
-    return this.#value("put_account", () => ({
-      id: ["text", account.id ?? null],
-      user_name: ["text", account.userName ?? null],
-      address: ["text", account.address],
-      given_name: ["text", account.givenName],
-      family_name: ["text", account.familyName],
-      active: ["boolean", account.active],
-      language: ["text", account.language],
-    }));
+    return this.#value("put_account", () => {
+      refuseUnknown("putAccount", account, [
+        "id",
+        "userName",
+        "address",
+        "givenName",
+        "familyName",
+        "active",
+        "language",
+      ]);
+      return {
+        id: ["text", account.id ?? null],
+        user_name: ["text", account.userName ?? null],
+        address: ["text", account.address],
+        given_name: ["text", account.givenName],
+        family_name: ["text", account.familyName],
+        active: ["boolean", account.active],
+        language: ["text", account.language],
+      };
+    });
   }
 
   /** Removes the copy of an account, and returns whether it existed. */

@@ -3,6 +3,7 @@
 import { type Attachment, decoded, type Encoded } from "./attachments.js";
 import type { Content } from "./content.js";
 import type { Connection } from "./drivers.js";
+import { refuseUnknown } from "./options.js";
 import { keyInEnvironment, SealError, type SealKey } from "./seal.js";
 import { run, type Statement } from "./sql.js";
 
@@ -56,6 +57,7 @@ export async function recordedMail(
   connection: Connection,
   options: { sealKey?: SealKey; to?: string } = {},
 ): Promise<RecordedMail[]> {
+  refuseUnknown("recordedMail", options, ["sealKey", "to"]);
   const read = ({ messages, bodies }: { messages: Stored[]; bodies: Bodies }): RecordedMail[] =>
     messages.map((message) => shown({ ...message, ...opened(message, bodies, options.sealKey) }));
   return run(connection, { statement, parameters: [options.to ?? null], read });

@@ -5,6 +5,7 @@
  */
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.mailHooks = mailHooks;
+const options_js_1 = require("./options.js");
 const recorder_js_1 = require("./recorder.js");
 // Each maximum age is better-auth's default for the life of the token.
 const KINDS = {
@@ -28,6 +29,7 @@ const LONGEST_WAIT = 250;
  * failure is only a process warning.
  */
 function mailHooks(recorder, options = {}) {
+    (0, options_js_1.refuseUnknown)("mailHooks", options, ["templates", "customize"]);
     // better-auth only logs the error of a hook, so each mail would be lost.
     if (recorder[recorder_js_1.HAS_CONNECTION] === false) {
         throw new TypeError("The recorder of mailHooks has no connection. Pass recorder.on(pool).");

@@ -44,11 +44,11 @@ export interface Result {
     createdAt: Date;
     endedAt: Date | null;
 }
-/** One of your accounts, as SCIM and announcements need it. An omitted `active`, name or language keeps its value. */
+/** One of your accounts, as SCIM and announcements need it. An omitted property keeps its value. */
 export interface Account {
     id: Id;
     userName: string;
-    /** If it is omitted, the account loses its address. */
+    /** Null removes it. */
     address?: string | null;
     /** Null removes it. */
     givenName?: string | null;

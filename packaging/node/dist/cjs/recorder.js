@@ -4,6 +4,7 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.Recorder = exports.HAS_CONNECTION = exports.SEND_COMPOSED = void 0;
 const drivers_js_1 = require("./drivers.js");
 const mail_js_1 = require("./mail.js");
+const options_js_1 = require("./options.js");
 const prisma_batch_js_1 = require("./prisma-batch.js");
 const seal_js_1 = require("./seal.js");
 const sql_js_1 = require("./sql.js");
@@ -34,6 +35,7 @@ class Recorder {
             this.#sealKey = first?.sealKey;
         }
         else {
+            (0, options_js_1.refuseUnknown)("Recorder", options ?? {}, ["sealKey"]);
             this.#connection = first;
             this.#sealKey = options?.sealKey;
         }
@@ -58,45 +60,57 @@ class Recorder {
     }
     /** Records an event for each endpoint of the owner that wants its type, and returns how many there are. */
     sendWebhook(event) {
-        return this.#value("send_webhook", () => ({
-            owner: ["text", event.owner ?? null],
-            type: ["text", event.type ?? null],
-            data: ["jsonb", event.data ?? null],
-            delay: ["interval", event.delay],
-            traceparent: ["text", event.traceparent],
-            reference: ["text", event.reference],
-        }));
+        return this.#value("send_webhook", () => {
+            (0, options_js_1.refuseUnknown)("sendWebhook", event, ["owner", "type", "data", "delay", "traceparent", "reference"]);
+            return {
+                owner: ["text", event.owner ?? null],
+                type: ["text", event.type ?? null],
+                data: ["jsonb", event.data ?? null],
+                delay: ["interval", event.delay],
+                traceparent: ["text", event.traceparent],
+                reference: ["text", event.reference],
+            };
+        });
     }
     /** Tells the clients that are registered with Postrider, or one of them, and returns how many are told. */
     logOut(logout) {
-        return this.#value("log_out", () => ({
-            subject: ["text", logout.subject ?? null],
-            session: ["text", logout.session],
-            client: ["text", logout.client],
-            traceparent: ["text", logout.traceparent],
-        }));
+        return this.#value("log_out", () => {
+            (0, options_js_1.refuseUnknown)("logOut", logout, ["subject", "session", "client", "traceparent"]);
+            return {
+                subject: ["text", logout.subject ?? null],
+                session: ["text", logout.session],
+                client: ["text", logout.client],
+                traceparent: ["text", logout.traceparent],
+            };
+        });
     }
     /** Tells a client from your own registry, with the `sub` and `sid` that it knows. Returns the delivery's id. */
     logOutClient(logout) {
-        return this.#value("log_out_client", () => ({
-            client: ["text", logout.client ?? null],
-            uri: ["text", logout.uri ?? null],
-            subject: ["text", logout.subject ?? null],
-            session: ["text", logout.session],
-            algorithm: ["text", logout.algorithm],
-            traceparent: ["text", logout.traceparent],
-        }));
+        return this.#value("log_out_client", () => {
+            (0, options_js_1.refuseUnknown)("logOutClient", logout, ["client", "uri", "subject", "session", "algorithm", "traceparent"]);
+            return {
+                client: ["text", logout.client ?? null],
+                uri: ["text", logout.uri ?? null],
+                subject: ["text", logout.subject ?? null],
+                session: ["text", logout.session],
+                algorithm: ["text", logout.algorithm],
+                traceparent: ["text", logout.traceparent],
+            };
+        });
     }
     /** Records a security event for each stream that asked for it, and returns how many there are. */
     tellStreams(news) {
-        return this.#value("tell_streams", () => ({
-            event: ["text", news.event ?? null],
-            subject: ["text", news.subject ?? null],
-            details: ["jsonb", news.details],
-            session: ["text", news.session],
-            email: ["text", news.email],
-            traceparent: ["text", news.traceparent],
-        }));
+        return this.#value("tell_streams", () => {
+            (0, options_js_1.refuseUnknown)("tellStreams", news, ["event", "subject", "details", "session", "email", "traceparent"]);
+            return {
+                event: ["text", news.event ?? null],
+                subject: ["text", news.subject ?? null],
+                details: ["jsonb", news.details],
+                session: ["text", news.session],
+                email: ["text", news.email],
+                traceparent: ["text", news.traceparent],
+            };
+        });
     }
     /** Returns the state of these deliveries. Those that cleanup has deleted are left out. */
     results(ids) {
@@ -116,23 +130,37 @@ class Recorder {
     }
     /** Erases a person. Returns how many deliveries it erased, and how many remain because they must still be sent. */
     erase(person) {
-        return this.#value("erase", () => ({
-            account: ["text", person.account],
-            address: ["text", person.address],
-            channels: ["text[]", person.channels],
-        }));
+        return this.#value("erase", () => {
+            (0, options_js_1.refuseUnknown)("erase", person, ["account", "address", "channels"]);
+            return {
+                account: ["text", person.account],
+                address: ["text", person.address],
+                channels: ["text[]", person.channels],
+            };
+        });
     }
     /** Creates or changes the copy of an account, and returns whether anything changed. */
     putAccount(account) {
-        return this.#value("put_account", () => ({
-            id: ["text", account.id ?? null],
-            user_name: ["text", account.userName ?? null],
-            address: ["text", account.address],
-            given_name: ["text", account.givenName],
-            family_name: ["text", account.familyName],
-            active: ["boolean", account.active],
-            language: ["text", account.language],
-        }));
+        return this.#value("put_account", () => {
+            (0, options_js_1.refuseUnknown)("putAccount", account, [
+                "id",
+                "userName",
+                "address",
+                "givenName",
+                "familyName",
+                "active",
+                "language",
+            ]);
+            return {
+                id: ["text", account.id ?? null],
+                user_name: ["text", account.userName ?? null],
+                address: ["text", account.address],
+                given_name: ["text", account.givenName],
+                family_name: ["text", account.familyName],
+                active: ["boolean", account.active],
+                language: ["text", account.language],
+            };
+        });
     }
     /** Removes the copy of an account, and returns whether it existed. */
     removeAccount(id) {

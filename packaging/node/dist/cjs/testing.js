@@ -3,6 +3,7 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.recordedMail = recordedMail;
 const attachments_js_1 = require("./attachments.js");
+const options_js_1 = require("./options.js");
 const seal_js_1 = require("./seal.js");
 const sql_js_1 = require("./sql.js");
 /** Brackets belong to a link only in pairs, and the punctuation at its end belongs to the sentence. */
@@ -19,6 +20,7 @@ const statement = (parameter) => `
                   where b.id in (select (message ->> 'body')::uuid from mail)))`;
 /** The mail that waits, oldest first. Pass the transaction that recorded it, if that has not committed. */
 async function recordedMail(connection, options = {}) {
+    (0, options_js_1.refuseUnknown)("recordedMail", options, ["sealKey", "to"]);
     const read = ({ messages, bodies }) => messages.map((message) => shown({ ...message, ...opened(message, bodies, options.sealKey) }));
     return (0, sql_js_1.run)(connection, { statement, parameters: [options.to ?? null], read });
 }

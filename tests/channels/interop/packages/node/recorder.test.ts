@@ -94,9 +94,9 @@ async function recordEverything(
 
   const ada = { id: 7, userName: "ada", address: "ada@club.test", givenName: "Ada", familyName: "L", language: "de" };
   assert.deepEqual([await own.putAccount(ada), await own.putAccount({ ...ada, active: true })], [true, false]);
-  const bare = { id: 7, userName: "ada", address: ada.address };
+  const bare = { id: 7, userName: "ada" };
   const changes = [{ active: false }, {}, { givenName: null }, { familyName: undefined }, { language: null }];
-  for (const [nth, change] of changes.entries()) {
+  for (const [nth, change] of [...changes, { address: undefined }, { address: null }].entries()) {
     assert.equal(await own.putAccount({ ...bare, ...change }), nth % 2 === 0, JSON.stringify(change));
   }
   assert.deepEqual([await own.setAnnouncements(7, false), await own.setAnnouncements(7, false)], [true, false]);
@@ -105,6 +105,26 @@ async function recordEverything(
   assert.ok((await own.removeGroup(3)) && (await own.removeAccount(7)));
   assert.deepEqual(await recordedMail(pool), [], "nothing has committed");
 }
+
+test("an unknown option is refused by its name, before any statement runs", async () => {
+  const unused = { query: () => assert.fail("a statement ran") };
+  const own = new Recorder(unused);
+  const calls: Record<string, (more: object) => unknown> = {
+    sendWebhook: (more) => own.sendWebhook({ owner: 42, type: "a.b", data: {}, ...more }),
+    logOut: (more) => own.logOut({ subject: 7, ...more }),
+    logOutClient: (more) => own.logOutClient({ client: "own", uri: "https://127.0.0.1:9/", subject: 7, ...more }),
+    tellStreams: (more) => own.tellStreams({ event: "account-disabled", subject: 7, ...more }),
+    erase: (more) => own.erase({ account: 7, ...more }),
+    putAccount: (more) => own.putAccount({ id: 7, userName: "ada", ...more }),
+    Recorder: (more) => new Recorder(unused, more),
+    mailHooks: (more) => mailHooks(own, more),
+    recordedMail: (more) => recordedMail(unused, more),
+  };
+  for (const [name, call] of Object.entries(calls)) {
+    const message = new RegExp(`^${name} has no option isActive. Pass only `);
+    await assert.rejects(async () => call({ isActive: false }), { name: "TypeError", message });
+  }
+});
 
 test("every call takes the values of JavaScript on pg", () =>
   rolledBack((client) => recordEverything(client, async (query) => (await client.query(query)).rows)));
