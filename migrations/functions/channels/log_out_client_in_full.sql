@@ -21,11 +21,11 @@ begin
                   hint = 'They are the aud, the sub and the sid of the ID tokens that your service issued to this client.';
     end if;
     if coalesce(uri, '') !~* '^https?://[^[:space:]/?#][^[:space:]]*$' then
-        raise exception 'postrider: the logout URI of the client % is not an https URL', client
+        raise exception 'postrider: the logout URI of the client % is not an https URL', left(client, 500)
             using errcode = 'invalid_parameter_value', hint = 'Pass its backchannel_logout_uri, and skip a client that has none.';
     end if;
     if signing not in ('ES256', 'RS256', 'EdDSA') then
-        raise exception 'postrider: cannot sign a logout token with %', signing
+        raise exception 'postrider: cannot sign a logout token with %', left(signing, 80)
             using errcode = 'invalid_parameter_value', hint = 'Use ES256, RS256 or EdDSA.';
     end if;
     one := postrider.checked_delivery(

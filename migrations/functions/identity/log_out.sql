@@ -81,7 +81,7 @@ begin
     end if;
     -- An error would undo the sign-out itself.
     if wanted is null and log_out.client is not null then
-        raise warning 'postrider: there is no client % with a logout URI, so it is not told', log_out.client
+        raise warning 'postrider: there is no client % with a logout URI, so it is not told', left(log_out.client, 500)
             using hint = 'See `postrider clients list`, or call log_out_client, which needs no list.';
     end if;
     -- `perform` would run a whole query.

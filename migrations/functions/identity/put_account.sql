@@ -1,12 +1,11 @@
 -- Creates or changes the copy of one of the host's accounts. Returns whether anything changed; if not, it records nothing.
 -- docs/scim.md describes the arguments.
 --
--- An omitted argument keeps its value. Null removes a name or the language, so their default is a marker. The address has no marker:
--- the Python package of 0.11.0 omits an address that is None, and mail must not go on to an address that was removed.
+-- An omitted argument keeps its value. Null removes the address, a name or the language, so their default is a marker.
 create or replace function postrider.put_account(
     id          text,
     user_name   text,
-    address     text default null,
+    address     text default '<unchanged>',
     given_name  text default '<unchanged>',
     family_name text default '<unchanged>',
     active      boolean default null,
@@ -18,9 +17,11 @@ as $$
 #variable_conflict use_column
 declare
     omitted constant text := '<unchanged>';
+    longest constant integer := 500;
     account uuid := postrider.account_id(put_account.id);
     -- An over-long address is refused as an empty one, without any work on it.
-    typed   text := case when octet_length(put_account.address) > 8192 then '' else nullif(btrim(put_account.address), '') end;
+    typed   text := case when octet_length(put_account.address) > 8192 then ''
+                         else nullif(btrim(nullif(put_account.address, omitted)), '') end;
     mailbox text := postrider.mail_address(typed);
     tag     text := nullif(replace(nullif(put_account.language collate "default", omitted), '_', '-'), '');
     given   text := nullif(btrim(nullif(put_account.given_name, omitted)), '');
@@ -37,6 +38,22 @@ begin
     if (length(put_account.id) between 1 and 500 and length(put_account.user_name) between 1 and 500) is not true then
         raise exception 'postrider: put_account needs an id and a user_name of 1 to 500 characters'
             using errcode = 'invalid_parameter_value', hint = 'If your accounts have no user name, pass the address as one.';
+    end if;
+    -- A destination repeats the names in its responses, and a response that is too large would fail even a disabling.
+    if greatest(length(given), length(family)) > longest then
+        -- A name must not keep a leaver active. Nor may one that an earlier release has stored fail each later call.
+        if put_account.active is not false and not exists (
+               select from postrider_identity.accounts a
+                where a.id = account
+                  and (length(given) > longest and left(given, longest) is distinct from left(a.given_name, longest)) is not true
+                  and (length(family) > longest and left(family, longest) is distinct from left(a.family_name, longest)) is not true)
+        then
+            raise exception 'postrider: a name of the account % has more than % characters', put_account.id, longest
+                using errcode = 'invalid_parameter_value', hint = format('Shorten it, for example with left(name, %s).', longest);
+        end if;
+        raise warning 'postrider: a name of the account % is cut to % characters', put_account.id, longest;
+        given := left(given, longest);
+        family := left(family, longest);
     end if;
     if typed is not null and mailbox is null then
         -- An account is a copy of the host's row, so its address needs only the form of one. Release 0.2.0 stored such
@@ -67,7 +84,7 @@ begin
             on conflict do nothing;
         changed := found;
         -- Transactions about one person take turns, even if nothing changes. The lock of `do update` would wait for an announcement.
-        select a.state, a.given_name, a.family_name, a.language into stored
+        select a.state, a.given_name, a.family_name, a.language, a.wanted_address into stored
           from postrider_identity.accounts a
          where a.id = account
            for no key update;
@@ -76,8 +93,8 @@ begin
 
     -- These values were read under the lock, so none is older than another transaction's change.
     status := case when put_account.active is null then stored.state else status end;
-    given := case when put_account.given_name = omitted then stored.given_name else given end;
-    family := case when put_account.family_name = omitted then stored.family_name else family end;
+    given := case when put_account.given_name = omitted then left(stored.given_name, longest) else given end;
+    family := case when put_account.family_name = omitted then left(stored.family_name, longest) else family end;
     tag := case when put_account.language = omitted then stored.language else tag end;
     update postrider_identity.accounts a
        set external_id = put_account.id, handle = put_account.user_name, state = status, given_name = given, family_name = family,
@@ -88,6 +105,9 @@ begin
     changed := changed or found;
 
     select e.address into present from postrider_identity.email_addresses e where e.account_id = account and e.is_primary;
+    if put_account.address = omitted then
+        mailbox := coalesce(present, stored.wanted_address);
+    end if;
     if mailbox is distinct from present then
         -- The former address stays, so that erase finds the mail that went there.
         update postrider_identity.email_addresses e set is_primary = false, removed_at = statement_timestamp()

@@ -15,12 +15,12 @@ begin
     end if;
     perform from postrider_identity.accounts a where a.id = member for no key update;
     if not found then
-        raise exception 'postrider: there is no account %', put_member.account_id
+        raise exception 'postrider: there is no account %', left(put_member.account_id, 500)
             using errcode = 'foreign_key_violation', hint = 'Call put_account first.';
     end if;
     perform from postrider_identity.groups g where g.id = joined for key share;
     if not found then
-        raise exception 'postrider: there is no group %', put_member.group_id
+        raise exception 'postrider: there is no group %', left(put_member.group_id, 500)
             using errcode = 'foreign_key_violation', hint = 'Call put_group first.';
     end if;
     insert into postrider_identity.group_members (group_id, account_id) values (joined, member) on conflict do nothing;

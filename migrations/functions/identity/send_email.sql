@@ -28,7 +28,7 @@ begin
     end if;
     notice := postrider.checked_notice(send_email.template, send_email.fields);
     if notice is null or send_email.template = 'announcement' then
-        raise exception 'postrider: there is no template % for send_email', coalesce(send_email.template, 'null')
+        raise exception 'postrider: there is no template % for send_email', coalesce(left(send_email.template, 80), 'null')
             using errcode = 'invalid_parameter_value',
                   hint = 'There are account_secured, account_recovered, address_added, address_removed, address_replaced, '
                          'passkey_added, passkey_removed, new_sign_in and alert. For other mail, call send_mail.';

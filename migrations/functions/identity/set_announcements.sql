@@ -17,7 +17,7 @@ begin
     -- An opt-out that is dropped in silence would let the next announcement through.
     perform from postrider_identity.accounts a where a.id = chooser for key share;
     if not found then
-        raise exception 'postrider: there is no account %', account
+        raise exception 'postrider: there is no account %', left(account, 500)
             using errcode = 'foreign_key_violation', hint = 'Call put_account first.';
     end if;
 

@@ -47,7 +47,7 @@ begin
         return postrider.tell_streams(event collate "default", subject, details, session, email, traceparent);
     end if;
     if optional is null then
-        raise exception 'postrider: there is no event % for streams', coalesce(tell_streams.event, 'null')
+        raise exception 'postrider: there is no event % for streams', coalesce(left(tell_streams.event, 80), 'null')
             using errcode = 'invalid_parameter_value',
                   hint = 'There are session-revoked, credential-change, account-disabled, account-enabled, account-purged, '
                          'account-credential-change-required, recovery-activated and recovery-information-changed.';
@@ -74,7 +74,8 @@ begin
      order by d.name
      limit 1;
     if wrong is not null then
-        raise exception 'postrider: the event % needs another value for the detail %, or does not have it', tell_streams.event, wrong
+        raise exception 'postrider: the event % needs another value for the detail %, or does not have it',
+                        tell_streams.event, left(wrong, 80)
             using errcode = 'invalid_parameter_value',
                   detail = format('Its details are %s.', coalesce(nullif(array_to_string(required || optional, ', '), ''), 'none')),
                   hint = case when words ? wrong then format('%s is one of %s.', wrong, words -> wrong) end;

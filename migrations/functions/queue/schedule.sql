@@ -17,7 +17,7 @@ begin
     if not found then
         oldest := postrider.built_in_max_age(of_channel);
         if oldest is null then
-            raise exception 'postrider: there is no channel %', coalesce(of_channel, 'null')
+            raise exception 'postrider: there is no channel %', coalesce(left(of_channel, 80), 'null')
                 using errcode = 'invalid_parameter_value',
                       hint = 'Start the program that serves it once. These are known: '
                              || coalesce((select string_agg(c.name, ', ' order by c.name) from postrider.channels c), 'none') || '.';

@@ -220,7 +220,7 @@ class Calls:
         id: Id,
         user_name: str,
         *,
-        address: str | None = None,
+        address: str | EllipsisType | None = ...,
         given_name: str | EllipsisType | None = ...,
         family_name: str | EllipsisType | None = ...,
         active: bool | None = None,
@@ -228,15 +228,15 @@ class Calls:
     ) -> Call[bool]:
         """Creates or changes the copy of an account for SCIM and announcements. Returns whether anything changed.
 
-        An omitted `active`, name or language keeps its value, and `None` removes a name or the language. An omitted
-        `address` is removed. A new account is active.
+        An omitted argument keeps its value, and `None` removes the address, a name or the language. A new account is
+        active.
         """
         return value_of(
             "put_account",
             bool,
             id=("text!", id),
             user_name=("text!", user_name),
-            address=("text", address),
+            address=_nullable_text(address),
             given_name=_nullable_text(given_name),
             family_name=_nullable_text(family_name),
             active=("boolean", active),

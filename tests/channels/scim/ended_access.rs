@@ -89,7 +89,7 @@ async fn each_delivery_says_what_it_did() {
         (&person("uli", "ulrike"), "updated the user"),
         ("put_group('acme', 'Acme'); put_member('acme', 'id-uli')", "added members to the group"),
         ("remove_member('acme', 'id-uli')", "removed members from the group"),
-        ("put_account('id-uli', 'uli', active => false)", "updated and disabled the user"),
+        ("put_account('id-uli', 'uli', null, active => false)", "updated and disabled the user"),
         ("put_account('id-uli', 'uli', active => true)", "enabled the user"),
         ("remove_account('id-uli')", "deleted the user"),
     ] {

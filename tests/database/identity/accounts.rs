@@ -112,7 +112,7 @@ const ACCOUNT: &str = "select concat_ws(' ', a.state, a.given_name, a.family_nam
                          left join postrider_identity.email_addresses e on e.account_id = a.id and e.is_primary";
 
 #[tokio::test]
-async fn put_account_keeps_each_omitted_value_except_the_address() {
+async fn put_account_keeps_each_omitted_value_and_removes_each_null() {
     let database = support::database().await;
     let connection = &mut database.connect().await;
     for (arguments, is_change, expected) in [
@@ -120,7 +120,10 @@ async fn put_account_keeps_each_omitted_value_except_the_address() {
         ("'u@rcpt.example', 'Uli', 'Kern', false, 'de'", true, "disabled Uli Kern de u@rcpt.example"),
         ("'new@rcpt.example'", true, "disabled Uli Kern de new@rcpt.example"),
         ("'new@rcpt.example', active => null", false, "disabled Uli Kern de new@rcpt.example"),
-        ("active => true", true, "active Uli Kern de"),
+        ("active => false", false, "disabled Uli Kern de new@rcpt.example"),
+        ("active => true", true, "active Uli Kern de new@rcpt.example"),
+        ("address => null", true, "active Uli Kern de"),
+        ("active => true", false, "active Uli Kern de"),
         ("given_name => null", true, "active Kern de"),
         ("language => null", true, "active Kern"),
         ("family_name => ''", true, "active"),
@@ -128,6 +131,54 @@ async fn put_account_keeps_each_omitted_value_except_the_address() {
         let call = format!("put_account('7', 'uli', {arguments})");
         assert_eq!(changes(connection, &call).await, is_change, "{call}");
         assert_eq!(database.scalar::<String>(ACCOUNT).await, expected, "{call}");
+    }
+}
+
+#[tokio::test]
+async fn a_new_name_of_megabytes_is_refused_but_never_keeps_an_account_active() {
+    let database = support::database().await;
+    let connection = &mut database.connect().await;
+    let put = |arguments: &str| format!("put_account('7', 'uli', {arguments})");
+    let lengths =
+        "select concat_ws(' ', state, length(given_name), length(family_name)) from postrider_identity.accounts";
+    let given = "given_name => repeat('ü', 5000000)";
+    let family = "family_name => repeat('k', 501)";
+
+    refused(connection, &[(&put(given), "more than 500"), (&put(family), "more than 500")]).await;
+    changes(connection, &put("given_name => repeat('u', 500)")).await;
+    refused(connection, &[(&put(given), "more than 500"), (&put(family), "more than 500")]).await;
+
+    changes(connection, &put(&format!("{given}, {family}, active => false"))).await;
+    assert_eq!(database.scalar::<String>(lengths).await, "disabled 500 500");
+
+    // A name that an earlier release has stored is cut by the next call, whether that repeats it or not.
+    for arguments in [given, "active => true"] {
+        let earlier = "update postrider_identity.accounts set state = 'active', given_name = repeat('ü', 5000000)";
+        execute(connection, earlier).await;
+        assert!(changes(connection, &put(arguments)).await, "{arguments}");
+        assert_eq!(database.scalar::<String>(lengths).await, "active 500 500");
+        assert!(!changes(connection, &put(arguments)).await, "{arguments}");
+    }
+}
+
+#[tokio::test]
+async fn an_error_repeats_only_the_start_of_a_huge_name() {
+    let database = support::database().await;
+    let connection = &mut database.connect().await;
+    changes(connection, "put_account('7', 'uli')").await;
+    for call in [
+        "put_member('staff', huge)",
+        "put_member(huge, '7')",
+        "set_announcements(huge, true)",
+        "tell_streams(huge, '7')",
+        "tell_streams('account-disabled', '7', jsonb_build_object(huge, 'a'))",
+        "send_email('uli@rcpt.example', huge, '{}')",
+        "log_out_client(huge, 'no URL', '7')",
+        "log_out_client('shop', 'https://127.0.0.1', '7', algorithm => huge)",
+    ] {
+        let statement = format!("select postrider.{call} from repeat('x', 100000) as huge");
+        let error = sqlx::query(AssertSqlSafe(statement)).execute(&mut *connection).await.unwrap_err().to_string();
+        assert!(error.contains("xxx") && error.len() < 1000, "{call}: {} bytes", error.len());
     }
 }
 
@@ -241,8 +292,10 @@ async fn an_address_passes_to_the_account_that_wants_it_in_whichever_order_the_h
         (&[moves, new][..], "new Ida@rcpt.example 1, old left@rcpt.example 1"),
         (&[new, twin, moves], "new Ida@rcpt.example 2, old left@rcpt.example 1, twin 1"),
         (&[new, "remove_account('1')"], "new Ida@rcpt.example 2"),
-        (&[new, "put_account('1', 'old')"], "new Ida@rcpt.example 2, old 1"),
-        (&[new, "put_account('2', 'new')", moves], "new 1, old left@rcpt.example 1"),
+        (&[new, "put_account('1', 'old', null)"], "new Ida@rcpt.example 2, old 1"),
+        (&[new, "put_account('1', 'old')"], "new 1, old ida@rcpt.example 0"),
+        (&[new, "put_account('2', 'new', null)", moves], "new 1, old left@rcpt.example 1"),
+        (&[new, "put_account('2', 'new')", moves], "new Ida@rcpt.example 2, old left@rcpt.example 1"),
         (&[new, "put_account('1', 'old', 'IDA@rcpt.example')"], "new 1, old IDA@rcpt.example 1"),
     ] {
         let mut host = connection.begin().await.unwrap();

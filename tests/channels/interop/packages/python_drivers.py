@@ -108,11 +108,14 @@ class Drivers(TestCase):
 
     def test_put_account_keeps_what_is_omitted_and_removes_what_is_none(self) -> None:
         connection = self.connected(psycopg.connect(django_database().url))
-        stored = "select concat_ws(' ', state, given_name, family_name, language) from postrider_identity.accounts"
+        stored = """select concat_ws(' ', a.state, a.given_name, a.family_name, a.language, e.address)
+                      from postrider_identity.accounts a
+                      left join postrider_identity.email_addresses e on e.account_id = a.id and e.is_primary"""
         for arguments, expected in (
             ({"given_name": "Uli", "family_name": "Kern", "active": False, "language": "de"}, "disabled Uli Kern de"),
-            ({"address": "uli@club.test"}, "disabled Uli Kern de"),
-            ({"given_name": None, "active": None}, "disabled Kern de"),
+            ({"address": "uli@club.test"}, "disabled Uli Kern de uli@club.test"),
+            ({"given_name": None, "active": None}, "disabled Kern de uli@club.test"),
+            ({"address": None}, "disabled Kern de"),
             ({"family_name": None, "language": None, "active": True}, "active"),
         ):
             Recorder(connection).put_account(7, "uli", **arguments)
