@@ -35,9 +35,9 @@ use sqlx::PgPool;
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions, PgSslMode};
 use tokio_util::task::AbortOnDropHandle;
 
-#[cfg(feature = "embed")]
-pub(crate) use self::database_url::TlsFiles;
 pub use self::database_url::{DatabaseUrl, UrlError};
+#[cfg(feature = "embed")]
+pub(crate) use self::database_url::{TlsFiles, dialled_host};
 pub(crate) use self::follow::PrimaryTracker;
 pub(crate) use self::pools::{
     ConnectOptionsMapper, MAX_IDLE_WITHOUT_PING, PING_TIMEOUT, close_idle_connections, is_outside_a_transaction,

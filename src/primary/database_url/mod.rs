@@ -3,16 +3,14 @@
 //!
 //! These are the differences from libpq:
 //!
-//! - Without a host, it uses the port's socket. It uses TCP to `localhost` if there is none, or if the role is not the
-//!   system's user and the default port has no socket.
+//! - Without a host, it uses the port's socket, or TCP to `localhost` if there is none.
 //! - It refuses a parameter about security that it cannot honour, such as `channel_binding=require`, and `service`. It
 //!   ignores other unsupported parameters and `PGSERVICE`, with a warning. `application_name` is always `postrider`.
-//! - In the password file, a line for the `hostaddr` counts before one for the `host`. A line for the default host
-//!   counts before one for a socket's folder. It warns if the two passwords differ.
-//! - `PGPORT` applies to every host without a port.
+//! - `PGPORT` applies to every host without a port. `PGHOST` does not apply beside a `hostaddr` in the URL, nor
+//!   `PGHOSTADDR` beside a socket's folder in the URL.
 //! - `+` means a space in every parameter except `password`. An `@` in a database's name must be written as `%40`.
-//! - It trusts the public certificate authorities in addition to `sslrootcert`. So `verify-ca` checks the server's name
-//!   too, like `verify-full`.
+//! - It trusts the public certificate authorities in addition to `sslrootcert`. So `verify-ca`, and `require` with a
+//!   root, check the server's name too, like `verify-full`.
 //! - It verifies a server's certificate only if that is of X.509 version 3 and does not have `CA:TRUE`.
 //! - `target_session_attrs=any` takes no standby, because nothing can be sent from one. Values that ask for a standby
 //!   are refused.
@@ -27,6 +25,7 @@ mod tls_files;
 use std::fmt;
 use std::str::FromStr;
 
+use sqlx::ConnectOptions;
 use sqlx::postgres::PgConnectOptions;
 use url::form_urlencoded::Serializer;
 
@@ -107,8 +106,19 @@ impl fmt::Debug for DatabaseUrl {
 }
 
 pub(super) fn format_address(options: &PgConnectOptions) -> String {
-    let socket = options.get_socket().map(|socket| socket.display().to_string());
-    format!("{}:{}", socket.as_deref().unwrap_or(options.get_host()), options.get_port())
+    format!("{}:{}", dialled_host(options), options.get_port())
+}
+
+/// Where a connection goes: the socket's folder, the `hostaddr`, or else the host.
+pub(crate) fn dialled_host(options: &PgConnectOptions) -> String {
+    if let Some(socket) = options.get_socket() {
+        return socket.display().to_string();
+    }
+
+    // sqlx shows the `hostaddr` only in a URL, and panics if the user or the host does not fit into one.
+    let url = options.clone().username("user").host("host").to_url_lossy();
+    let address = url.query_pairs().find(|(key, _)| key == "hostaddr");
+    address.map_or_else(|| options.get_host().to_owned(), |(_, address)| address.into_owned())
 }
 
 fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<DatabaseUrl, UrlError> {
@@ -117,9 +127,6 @@ fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Databa
     let session_attrs = session_attrs.or_else(|| variable("PGTARGETSESSIONATTRS"));
     let needs_writable = session_attrs.is_some_and(|value| value.eq_ignore_ascii_case("read-write"));
     let security = TlsSettings::take_from(&mut parameters, &variable)?;
-    if security.verifies_only_ca() {
-        tracing::warn!("the database's name is not checked, so any public certificate passes; use sslmode=verify-full");
-    }
     if variable("PGSERVICE").is_some() {
         tracing::warn!("ignoring PGSERVICE; write the service's host, user and database into the database URL");
     }
@@ -127,10 +134,6 @@ fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Databa
     let from_url = |name: &str| last_value(&parameters, name).filter(|list| !list.is_empty()).map(str::to_owned);
     let (names, addresses) = match (from_url("host"), from_url("hostaddr")) {
         (None, None) => (variable("PGHOST"), variable("PGHOSTADDR")),
-        (Some(_), Some(_)) if security.verifies_hostname() => {
-            return Err(url_error("has hostaddr and a host, so the host's name cannot be checked")
-                .with_advice("remove hostaddr"));
-        }
         both => both,
     };
     let ports = from_url("port").or_else(|| variable("PGPORT"));
@@ -155,8 +158,9 @@ fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Databa
         };
         let has_no_host = name.is_empty() && address.is_empty();
         let name = if has_no_host { defaults::LOCALHOST } else { name };
-        // Messages name the `host` of the options, so that is the address too.
-        let host = if address.is_empty() { name } else { address };
+        // sqlx connects to the address, and checks the certificate for the host. But it would prefer a socket.
+        let is_named = !name.is_empty() && !name.starts_with('/');
+        let host = if is_named || address.is_empty() { name } else { address };
         let host_and_port = [("host", host), ("hostaddr", address), ("port", port)];
 
         // sqlx reads the password file only when it parses a URL.
@@ -216,12 +220,13 @@ mod tests {
             ("ssl=true", "Require"),
             ("requiressl=1", "Require"),
             ("sslmode=verify-full&ssl=true", "VerifyFull"),
-            ("sslmode=require&sslrootcert=ca.pem", "VerifyCa"),
+            ("sslmode=require&sslrootcert=ca.pem", "VerifyFull"),
+            ("sslmode=require&sslrootcert=", "Require"),
             ("sslmode=verify-ca&sslrootcert=ca.pem", "VerifyFull"),
             ("sslrootcert=system", "VerifyFull"),
             ("channel_binding=prefer&gssencmode=disable&ssl_min_protocol_version=TLSv1.2&sslcrl=", "Prefer"),
             ("sslrootcert=system&sslmode=require", "weak sslmode"),
-            ("sslmode=verify-full&hostaddr=127.0.0.1", "hostaddr"),
+            ("sslmode=verify-full&hostaddr=127.0.0.1", "VerifyFull"),
             ("sslmode=no-verify", "sslmode=require&uselibpqcompat=true"),
             ("sslmode=require&uselibpqcompat=true", "Require"),
             ("sslmode=hunter2", "unknown sslmode"),
@@ -250,10 +255,7 @@ mod tests {
 
     #[test]
     fn hosts_are_listed_before_the_path_or_in_parameters() {
-        let hosts = |url: &str| {
-            let format_host = |host: &PgConnectOptions| format!("{}:{}", host.get_host(), host.get_port());
-            parse(url).ok().map(|hosts| hosts.iter().map(format_host).collect::<Vec<_>>().join(" "))
-        };
+        let hosts = |url: &str| parse(url).ok().map(|hosts| Vec::from_iter(hosts.iter().map(format_address)).join(" "));
         for (url, expected) in [
             ("postgresql://app:a,b@one:1,two:2/app?target_session_attrs=read-write", Some("one:1 two:2")),
             ("postgresql:///app?host=one,two&port=1,2", Some("one:1 two:2")),
@@ -262,6 +264,8 @@ mod tests {
             ("postgresql://[::1/app", None),
             ("postgresql://one,two/app?port=7", Some("one:7 two:7")),
             ("postgresql:///app?hostaddr=127.0.0.1&host=one&port=1", Some("127.0.0.1:1")),
+            ("postgresql:///app?hostaddr=127.0.0.1&host=/run/db&port=1", Some("127.0.0.1:1")),
+            ("postgresql://one:1,two:2/app?hostaddr=::1,&user=a/b", Some("::1:1 two:2")),
             ("postgresql:///app?host=one,two,three&port=1,2", None),
         ] {
             assert_eq!(hosts(url).as_deref(), expected, "{url}");

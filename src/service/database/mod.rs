@@ -16,7 +16,7 @@ use super::failure::{Exit, Failure, is_permission_denied};
 use super::settings::Settings;
 use super::settings::naming::SettingNameStyle;
 use crate::model::time::duration;
-use crate::primary::{DatabaseUrl, NotPrimaryError, Primary, TlsFiles, UrlError};
+use crate::primary::{DatabaseUrl, NotPrimaryError, Primary, TlsFiles, UrlError, dialled_host};
 use crate::queue::{SchemaError, check_rights};
 
 /// A database, and the time that connecting to it may take.
@@ -109,10 +109,7 @@ impl Database {
     pub fn describe(&self) -> String {
         let user = self.options.get_username();
         let port = self.options.get_port();
-        let host = match self.options.get_socket() {
-            Some(socket) => socket.display().to_string(),
-            None => self.options.get_host().to_owned(),
-        };
+        let host = dialled_host(&self.options);
         let database = self.options.get_database().unwrap_or(user);
         format!("database {database} on {host}:{port} as {user}")
     }

@@ -49,7 +49,7 @@ async fn ssl_true_never_connects_in_plain_text() {
 /// Like [`listen`], with a certificate from `ca` in front of `relay`.
 async fn listen_with_tls(relay: &Relay, ca: &Ca) -> (u16, JoinSet<()>) {
     let behind = relay.options().get_port();
-    let tls = TlsAcceptor::from(Arc::new(ca.certify(&["127.0.0.1"]).server_config()));
+    let tls = TlsAcceptor::from(Arc::new(ca.certify(&["127.0.0.1", "db.example"]).server_config()));
     listen(move |mut client| {
         let tls = tls.clone();
         async move {
@@ -99,6 +99,28 @@ async fn the_server_is_checked_against_the_roots_that_the_url_names() {
             list.env("SSL_CERT_FILE", trusted.path()).env_remove("SSL_CERT_DIR");
             let done = run_command(list).await;
             assert_eq!(done.code, Some(code), "{query}: {done:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_connection_goes_to_hostaddr_and_the_certificate_is_checked_for_the_host() {
+    let (database, ca) = (support::granted_database().await, Ca::new());
+    let relay = Relay::start(&database.options()).await;
+    let (port, _listening) = listen_with_tls(&relay, &ca).await;
+    let login = format!("user={}&port={port}&sslrootcert={}", database.options().get_username(), ca.path().display());
+    let url = format!("postgresql:///{}?{login}", database.name());
+
+    for (host, code) in [("db.example", 0), ("other.example", 7)] {
+        let whole = format!("{url}&host={host}&hostaddr=127.0.0.1&sslmode=verify-full");
+        let in_url = command(&["deliveries", "list", "--database-url", &whole]);
+        let mut in_variables = command(&["deliveries", "list", "--database-url", &url]);
+        in_variables.envs([("PGHOST", host), ("PGHOSTADDR", "127.0.0.1"), ("PGSSLMODE", "require")]);
+
+        for list in [in_url, in_variables] {
+            let done = run_command(list).await;
+            assert_eq!(done.code, Some(code), "{host}: {done:?}");
+            assert_eq!(done.stderr.contains(&format!("on 127.0.0.1:{port}")), code != 0, "{done:?}");
         }
     }
 }
