@@ -59,7 +59,8 @@ impl ProblemWatch {
             let health = verdict.map(|verdict| verdict.health);
             let misses_many = verdict
                 .is_some_and(|verdict| verdict.outcomes.has_many_undelivered() || verdict.outcomes.has_many_bounces());
-            let is_down = health == Some(DeliveryHealth::Down);
+            let is_for_logins = LOGIN_CRITICAL_CHANNELS.iter().any(|(critical, ..)| *critical == channel);
+            let is_down = health == Some(DeliveryHealth::Down) || (is_for_logins && snapshot.context.is_read_only);
             let is_held = health == Some(DeliveryHealth::Held);
             let is_degraded = health == Some(DeliveryHealth::Degraded) && misses_many;
             gauges.set_channel_state(channel, is_down, is_held, is_degraded);

@@ -1,3 +1,4 @@
 //! Tests of `src/status`.
 
+mod read_only;
 mod search;

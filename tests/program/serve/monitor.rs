@@ -113,6 +113,26 @@ async fn pings_stop_while_the_database_refuses_writes_although_no_message_waits(
 }
 
 #[tokio::test]
+async fn a_read_only_database_stops_the_pings_and_is_named_but_its_messages_are_sent() {
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
+    let receiving = Receiving::content(&scratch).await;
+    let monitor = receiving.beside(vec![vec![Step::Send(empty_answer("200 OK"))]]).await;
+    let id = sign_out(&mut database.connect().await, &receiving.uri()).await;
+    database.execute(&format!("alter database {} set default_transaction_read_only = on", database.name())).await;
+
+    let url = database.url();
+    let serve = receiving.serve(&scratch, &["--database-url", &url, "--monitor-url", &monitor_url(&monitor)]).await;
+    eventually(TIMEOUT, "the verdict is critical", async || serve.stderr().contains("the monitor gets no pings")).await;
+    eventually(TIMEOUT, "the logout is delivered", async || status(&database, id).await == "succeeded").await;
+    let summary = run(&["deliveries", "summary", "--database-url", &url]).await;
+    let told = summary.stdout + &summary.stderr;
+    assert!(told.contains("default_transaction_read_only is on") && !told.contains("nothing is wrong"), "{told}");
+
+    serve.terminate().await;
+    assert_eq!(monitor.connections(), 0);
+}
+
+#[tokio::test]
 async fn an_unusable_monitor_url_is_refused_and_not_printed() {
     for (start, advice) in [("http://127.0.0.1", "https"), ("https://127.0.0.2", "and-demos to 127.0.0.0/8")] {
         let url = format!("{start}/{TOKEN}");

@@ -20,6 +20,8 @@ use crate::queue::restore::{Restore, read_restore};
 const MAX_SAMPLED_SUCCESSES: i64 = 1_000;
 const ALL_SILENT_MESSAGE: &str =
     "no replica reports any more: they have stopped or lost the database, or the database refuses their writes";
+const READ_ONLY_MESSAGE: &str = "your service cannot record messages, because default_transaction_read_only is on. \
+     Check whether the database's disk is full, or whether DATABASE_URL leads to a fenced former primary";
 
 #[derive(Debug)]
 pub(crate) struct DiagnosisContext {
@@ -27,6 +29,8 @@ pub(crate) struct DiagnosisContext {
     /// Failures before this time are old. It is a whole minute, so that links do not change with each update of a page.
     pub(crate) recent_since: DateTime<Utc>,
     is_standby: bool,
+    /// New sessions are read-only by default, so the host cannot record. Postrider still sends what waits.
+    pub(crate) is_read_only: bool,
     pub(crate) restore: Option<Restore>,
     /// The channels that have deliveries or a sender.
     pub(super) channels: Vec<String>,
@@ -38,12 +42,8 @@ pub(crate) struct DiagnosisContext {
 
 impl DiagnosisContext {
     pub(super) async fn read(connection: &mut PgConnection) -> Result<Self, sqlx::Error> {
-        let (now, recent_since, is_standby) = sqlx::query_as(
-            "select t.now, pg_catalog.date_trunc('minute', t.now - interval '24 hours'), pg_catalog.pg_is_in_recovery()
-               from pg_catalog.statement_timestamp() as t (now)",
-        )
-        .fetch_one(&mut *connection)
-        .await?;
+        let (now, recent_since, is_standby, is_read_only) =
+            sqlx::query_as(include_str!("context.sql")).fetch_one(&mut *connection).await?;
         let restore = read_restore(connection).await?;
         let replicas = replicas(connection).await?;
         let reports = replica_reports(connection).await?;
@@ -56,7 +56,17 @@ impl DiagnosisContext {
         );
         channels.sort_unstable();
         channels.dedup();
-        Ok(Self { now, recent_since, is_standby, restore, channels, replicas, reports, successes: HashMap::new() })
+        Ok(Self {
+            now,
+            recent_since,
+            is_standby,
+            is_read_only,
+            restore,
+            channels,
+            replicas,
+            reports,
+            successes: HashMap::new(),
+        })
     }
 
     /// Reads the latest successes of each channel. `$2` limits them, `$3` is `now`, and `$4` is `recent_since`.
@@ -116,7 +126,10 @@ impl DiagnosisContext {
         let mut faults = unserved.filter(|why| why.cause == UnservedCause::DatabaseFault).map(|why| why.message);
         // A replica cannot report a refused heartbeat, so its row looks like that of a crashed one.
         let are_all_silent = !self.has_replicas() && !self.reports.is_empty();
-        faults.next().or_else(|| are_all_silent.then(|| ALL_SILENT_MESSAGE.to_owned()))
+        faults
+            .next()
+            .or_else(|| self.is_read_only.then(|| READ_ONLY_MESSAGE.to_owned()))
+            .or_else(|| are_all_silent.then(|| ALL_SILENT_MESSAGE.to_owned()))
     }
 
     pub(crate) fn has_replicas(&self) -> bool {
