@@ -3,6 +3,7 @@
 use std::io;
 use std::path::Path;
 
+use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem;
 
@@ -26,6 +27,14 @@ enum PemSectionError {
     OpensslForm(usize),
 }
 
+/// Windows exports chains in other formats, which begin like a certificate or even have its label in PEM.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the file has something other than a certificate, such as PKCS#7 (.p7b) or PKCS#12 (.pfx): export the roots as PEM, \
+     or convert the file with `openssl pkcs7 -print_certs` or `openssl pkcs12 -nokeys`"
+)]
+struct NoCertificateError;
+
 /// Reads all certificates of a PEM file, or the one of a DER file. Sections of other kinds, such as a key, are left out
 /// with a warning. `path` may also be the PEM text itself.
 pub(super) fn read_roots(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsSetupError> {
@@ -41,8 +50,15 @@ pub(super) fn read_roots(path: &Path) -> Result<Vec<CertificateDer<'static>>, Tl
         let kind = if let TextProblem::Unreadable(kind) = problem { kind } else { io::ErrorKind::InvalidData };
         file_error(io::Error::new(kind, TextFileError { path: shown(path), problem }))
     })?;
+    let certificate = |der: Vec<u8>| {
+        let root = CertificateDer::from(der);
+        match RootCertStore::empty().add(root.clone()) {
+            Ok(()) => Ok(root),
+            Err(_) => Err(file_error(io::Error::new(io::ErrorKind::InvalidData, NoCertificateError))),
+        }
+    };
     if bytes.starts_with(&DER_PREFIX) {
-        return Ok(vec![bytes.into()]);
+        return Ok(vec![certificate(bytes)?]);
     }
 
     // Malformed characters are replaced, because a certificate may have a name in Latin-1 above it.
@@ -54,7 +70,7 @@ pub(super) fn read_roots(path: &Path) -> Result<Vec<CertificateDer<'static>>, Tl
     let mut roots = Vec::new();
     for (line, section) in sections {
         match section.tag() {
-            "CERTIFICATE" | "X509 CERTIFICATE" => roots.push(section.into_contents().into()),
+            "CERTIFICATE" | "X509 CERTIFICATE" => roots.push(certificate(section.into_contents())?),
             "TRUSTED CERTIFICATE" => return Err(section_error(PemSectionError::OpensslForm(line))),
             other => {
                 tracing::warn!(

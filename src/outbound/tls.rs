@@ -25,7 +25,7 @@ pub enum TlsSetupError {
         source: pem::Error,
     },
     /// The file of extra roots holds no certificate.
-    #[error("{path} contains no certificate")]
+    #[error("{path} contains no certificate: export the roots as PEM")]
     NoExtraRoots {
         /// The file.
         path: PathBuf,

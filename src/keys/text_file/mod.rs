@@ -40,7 +40,7 @@ pub enum TextProblem {
         /// The line.
         usize,
     ),
-    /// The file says that it is UTF-16, but does not decode.
+    /// The file says that it is UTF-16, but does not decode, or has settings in UTF-8 too.
     #[error("the file is damaged UTF-16: save it as UTF-8")]
     DamagedUtf16,
     /// The text has no character but white space.

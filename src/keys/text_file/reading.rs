@@ -8,6 +8,7 @@ use std::path::Path;
 use encoding_rs::UTF_8;
 
 use super::{TextFileError, TextProblem, shown};
+use crate::model::quotes::trim_whitespace_and_bom;
 
 /// The usual limit for [`read`]: 64 KiB.
 pub const SMALL: u64 = 64 * 1024;
@@ -49,13 +50,16 @@ pub fn read_from(stream: impl Read, most: u64) -> Result<Vec<u8>, TextProblem> {
 /// Converts bytes to text: UTF-8, or UTF-16 with a byte-order mark.
 ///
 /// # Errors
-/// The bytes are in another encoding.
+/// The bytes are in another encoding, or mix the two.
 pub fn decode(bytes: Vec<u8>) -> Result<String, TextProblem> {
     let (text, encoding, is_malformed) = UTF_8.decode(&bytes);
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let line_with = |character| text.lines().position(|line| line.contains(character)).map(|index| index + 1);
 
-    if is_malformed {
+    // A shell appends UTF-8 to any file. That often decodes as UTF-16, and the setting would vanish in a comment.
+    let has_in_utf8 = |name: &str| bytes.windows(name.len()).any(|run| run == name.as_bytes());
+    let is_mixed = encoding != UTF_8 && ["POSTRIDER_", "DATABASE_URL"].into_iter().any(has_in_utf8);
+    if is_malformed || is_mixed {
         let line = line_with(char::REPLACEMENT_CHARACTER).unwrap_or(1);
         return Err(if encoding == UTF_8 { TextProblem::NotUtf8(line) } else { TextProblem::DamagedUtf16 });
     }
@@ -82,9 +86,10 @@ pub fn only_line(text: &str) -> Result<&str, TextProblem> {
     }
 }
 
-/// The lines that are not empty, without white space around them, each with its number from 1.
+/// The lines that are not empty, without white space around them, each with its number from 1. Files that
+/// `cat` has joined keep their byte-order marks, so those count as white space.
 pub fn lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
-    text.lines().map(str::trim).enumerate().map(|(index, line)| (index + 1, line)).filter(|(_, line)| !line.is_empty())
+    (1..).zip(text.lines().map(trim_whitespace_and_bom)).filter(|(_, line)| !line.is_empty())
 }
 
 #[cfg(test)]
@@ -118,6 +123,21 @@ mod tests {
         assert_eq!(decode(vec![0xff, 0xfe, b'a', 0, b'b']), Err(TextProblem::DamagedUtf16));
         let appended_without_mark = [b"a\n".to_vec(), encode_utf16("b", u16::to_le_bytes)].concat();
         assert_eq!(decode(appended_without_mark), Err(TextProblem::Control { line: 2, character: '\0' }));
+    }
+
+    #[test]
+    fn utf16_with_a_setting_that_a_shell_has_appended_is_refused() {
+        for appended in ["\nPOSTRIDER_SEND=off\n", "\nDATABASE_URL=postgres:///ab\n "] {
+            let mixed = [encode_utf16("\u{feff}# staging", u16::to_le_bytes), appended.into()].concat();
+            assert_eq!(mixed.len() % 2, 0, "an odd length is malformed anyway");
+            assert_eq!(decode(mixed), Err(TextProblem::DamagedUtf16));
+        }
+    }
+
+    #[test]
+    fn joined_files_lose_each_byte_order_mark() {
+        let text = decode("\u{feff}\u{feff}ann\n\u{feff}\n\u{feff}bob\n".into()).unwrap();
+        assert_eq!(Vec::from_iter(lines(&text)), [(1, "ann"), (3, "bob")]);
     }
 
     #[test]

@@ -6,7 +6,7 @@ use std::ffi::{OsStr, OsString};
 use clap::builder::Resettable;
 use clap::{Arg, Command};
 
-pub use crate::model::quotes::unquote;
+pub use crate::model::quotes::{trim_whitespace_and_bom, unquote};
 
 /// The value of a variable or of a line in the settings file, or `None` if it is empty and so counts as unset.
 pub fn clean_variable_value(argument: &Arg, raw: &OsStr) -> Option<OsString> {
@@ -36,11 +36,6 @@ fn trim_values(argument: &Arg, text: &str) -> String {
         }
         None => trim_whitespace_and_bom(text).to_owned(),
     }
-}
-
-/// A value that was copied from a file can begin with a byte-order mark.
-pub fn trim_whitespace_and_bom(text: &str) -> &str {
-    text.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}')
 }
 
 /// Makes an empty variable count as unset, as Compose files write it, and takes quotes and white space off the others.

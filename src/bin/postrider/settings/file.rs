@@ -12,7 +12,7 @@ use clap::builder::Resettable;
 use postrider::internal::text_file::{self, SMALL};
 use postrider::keys::text_file::shown;
 
-use super::clean::{clean_variable_value, unquote};
+use super::clean::{clean_variable_value, trim_whitespace_and_bom, unquote};
 use super::warnings::{self, SECRET_VARIABLE_PREFIX, VARIABLE_PREFIX};
 use super::{map_arguments, with_default};
 use crate::failure::{Exit, Failure};
@@ -26,6 +26,8 @@ static VARIABLES_COPIED_FROM_FILE: OnceLock<HashSet<String>> = OnceLock::new();
 enum ParseLineError {
     #[error("line {0} is not NAME=value with a name of letters, digits and _")]
     NoName(usize),
+    #[error("the quote that begins in line {0} is not closed: end the value with the same quote")]
+    OpenQuote(usize),
     #[error("line {0} sets {1}, which is no setting of Postrider")]
     Unknown(usize, String),
     #[error("line {0} sets {1}: the secret of a receiver has to be in the environment or in the folder of --secrets")]
@@ -110,7 +112,8 @@ fn is_same_value(variable: &str, raw_value: &str) -> bool {
 
 fn parse(text: &str, known: &[String], secrets: SecretLinePolicy) -> Result<ParsedSettingsFile, ParseLineError> {
     let mut settings = ParsedSettingsFile::default();
-    let mut lines = (1..).zip(text.lines().map(str::trim));
+    let mut open_quote_line = None;
+    let mut lines = (1..).zip(text.lines().map(trim_whitespace_and_bom));
     while let Some((number, line)) = lines.next() {
         if line.is_empty() || line.starts_with(['#', ';']) {
             continue;
@@ -124,8 +127,13 @@ fn parse(text: &str, known: &[String], secrets: SecretLinePolicy) -> Result<Pars
             line = format!("{start} {next}");
         }
 
-        let (name, raw_value) = line.split_once('=').ok_or(ParseLineError::NoName(number))?;
-        let name = parse_variable_name(name).ok_or(ParseLineError::NoName(number))?;
+        let Some((name, start)) = split_setting(&line) else {
+            return Err(open_quote_line.map_or(ParseLineError::NoName(number), ParseLineError::OpenQuote));
+        };
+        let whole = read_to_closing_quote(start, &mut lines, known);
+        let raw_value = whole.as_deref().unwrap_or(start);
+        open_quote_line = open_quote(raw_value).map(|_| number);
+
         let mut warn = |warning: &str| settings.warnings.push(format!("line {number} sets {name}, {warning}"));
         if known.contains(&name) {
             warnings::check_value(strip_comment(raw_value)).into_iter().for_each(&mut warn);
@@ -147,6 +155,45 @@ fn parse(text: &str, known: &[String], secrets: SecretLinePolicy) -> Result<Pars
         }
     }
     Ok(settings)
+}
+
+/// The variable of a line, and the text after `=`.
+fn split_setting(line: &str) -> Option<(String, &str)> {
+    let (name, raw_value) = line.split_once('=')?;
+    Some((parse_variable_name(name)?, raw_value))
+}
+
+/// The quote that a value begins with, if it has no second one.
+fn open_quote(raw_value: &str) -> Option<char> {
+    let is_open = |quote: &char| raw_value.trim_start().strip_prefix(*quote).is_some_and(|rest| !rest.contains(*quote));
+    ['"', '\''].into_iter().find(is_open)
+}
+
+/// Takes the further lines of a quoted value, such as a key in PEM, and returns the whole value. It takes none if a
+/// setting of Postrider is among them, because a forgotten quote must not hide one.
+fn read_to_closing_quote<'a>(
+    start: &str,
+    lines: &mut (impl Iterator<Item = (usize, &'a str)> + Clone),
+    known: &[String],
+) -> Option<String> {
+    let quote = open_quote(start)?;
+    let is_setting = |line: &str| {
+        split_setting(line).is_some_and(|(name, _)| name.starts_with(VARIABLE_PREFIX) || known.contains(&name))
+    };
+
+    let mut ahead = lines.clone();
+    let mut whole = start.to_owned();
+    while open_quote(&whole) == Some(quote) {
+        let (_, line) = ahead.next().filter(|(_, line)| !is_setting(line))?;
+        whole.extend(["\n", line]);
+    }
+
+    let value = strip_comment(&whole);
+    if unquote(value) == value {
+        return None;
+    }
+    *lines = ahead;
+    Some(whole)
 }
 
 /// The variable that the text before `=` stands for, in any case and after a shell's `export`.
@@ -208,11 +255,24 @@ mod tests {
             "OTHER=a \\ \\\n\nPOSTRIDER_NAME=Old Mill",
             "# a comment in C:\\\nPOSTRIDER_NAME=Old Mill",
             "POSTRIDER_NAME= # none yet\nPOSTRIDER_NAME=Old Mill",
+            "OTHER=a\n\u{feff}# a second file\n\u{feff}POSTRIDER_NAME=Old Mill",
+            "OTHER=\"a\nb\"\nPOSTRIDER_NAME=Old Mill",
         ] {
             assert_eq!(describe_parsed(text), "[Old Mill] ", "{text}");
         }
         assert_eq!(describe_parsed("POSTRIDER_NAME=\"Mill # 1\""), "[Mill # 1] ");
         assert_eq!(describe_parsed("POSTRIDER_NAME=C# Mill"), "[C# Mill] ");
+    }
+
+    #[test]
+    fn a_quoted_value_may_have_several_lines_but_never_hides_a_setting() {
+        assert_eq!(describe_parsed("POSTRIDER_NAME=\"a\n\n# b\nAAE=\nc\" # d\nOTHER=e"), "[a\n\n# b\nAAE=\nc] ");
+        assert_eq!(describe_parsed("POSTRIDER_NAME='{\n\"a\": 1\n}'"), "[{\n\"a\": 1\n}] ");
+        assert_eq!(describe_parsed("OTHER=\"a\nPOSTRIDER_NAME=Old Mill\nMORE=b\""), "[Old Mill] ");
+        assert!(describe_parsed("POSTRIDER_NAME=\"a\nOTHER=\"b\"").ends_with("its quote is not closed"));
+        assert!(
+            describe_parsed("\nPOSTRIDER_NAME=\"a\nb").starts_with("the quote that begins in line 2 is not closed")
+        );
     }
 
     #[test]

@@ -55,6 +55,7 @@ pub(crate) fn unreadable_default_file() -> Option<&'static str> {
 
 /// The inner error is one that clap explains by itself.
 fn parse(command: Command, argv: Vec<OsString>) -> Result<Result<ParsedArguments, clap::Error>, Failure> {
+    refuse_carriage_return(&argv)?;
     let original_command = command.clone();
 
     let explicit_file = explicit_file_path(&argv);
@@ -89,6 +90,16 @@ fn parse(command: Command, argv: Vec<OsString>) -> Result<Result<ParsedArguments
         Err(error) => invalid_value::explain(&original_command, &argv, &error)
             .map_or_else(|| Ok(Err(secret_arguments::redact_error(error))), Err),
     }
+}
+
+/// A script or a CSV file from Windows leaves a carriage return in a word, which then matches nothing. A text of several
+/// lines may have them. The error repeats no word, because it may be a secret.
+fn refuse_carriage_return(argv: &[OsString]) -> Result<(), Failure> {
+    let mut words = argv.iter().map(|word| word.as_encoded_bytes());
+    let Some(position) = words.position(|word| word.contains(&b'\r') && !word.contains(&b'\n')) else { return Ok(()) };
+
+    let problem = format!("argument {position} has a carriage return, as the lines of a file from Windows have");
+    Err(Failure::new(Exit::Usage, problem).advise("remove it from your script or list, for example with tr -d '\\r'"))
 }
 
 fn explicit_file_path(argv: &[OsString]) -> Option<PathBuf> {

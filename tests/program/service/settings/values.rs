@@ -191,7 +191,7 @@ const VALUES: [(&str, &str, &str, &str); 39] = [
     ("--wake-ups", "POSTRIDER_WAKE_UPS", "false", ""),
     ("--wake-ups", "POSTRIDER_WAKE_UPS", "nope", "use one of: on, off"),
     ("--admin-page", "POSTRIDER_ADMIN_PAGE", "TRUE", ""),
-    ("--log", "POSTRIDER_LOG", "INFO\r", ""),
+    ("--log", "POSTRIDER_LOG", "INFO", ""),
     ("--log", "POSTRIDER_LOG", "warn, postrider=debug", ""),
     ("--log", "POSTRIDER_LOG", "verbose", "use one of off, error, warn"),
     ("--max-age", "POSTRIDER_MAX_AGE", "email=12h, announcement=2d,", ""),
