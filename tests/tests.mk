@@ -104,8 +104,8 @@ upgrades: prerequisites
 	POSTRIDER_UPGRADE_ROWS="$(or $(ROWS),1000000)" POSTRIDER_PG_DURABLE=yes \
 		scripts/with-postgres.sh $(CARGO) test $(CARGO_FLAGS) --test program -- no_login_notices_an_upgrade --nocapture
 
-rolling-upgrade: FROM = 425a3316
-## Test an upgrade: Replace two replicas of the commit FROM, by default 0.11.0, under load. Takes a minute after the builds. OLD=FILE and
+rolling-upgrade: FROM = 2355788c
+## Test an upgrade: Replace two replicas of the commit FROM, by default 0.12.0, under load. Takes a minute after the builds. OLD=FILE and
 ## NEW=FILE take built programs.
 rolling-upgrade: prerequisites
 	$(if $(NEW),,$(BUILD_PROGRAM))

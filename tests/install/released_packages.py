@@ -20,7 +20,7 @@ from run import ROOT, new_database
 
 PEERS = ROOT / "target/peers"
 PATIENCE = 900
-RELEASE = "425a3316"  # 0.11.0
+RELEASE = "2355788c"  # 0.12.0
 
 
 @dataclass
@@ -37,36 +37,7 @@ class Excepted:
     edits: list[tuple[str, str, str]]
 
 
-OTHER_DOMAINS = r"""
-      {"mime": "From: a@bücher.example"},
-      {"subject": "a", "text": "b", "sender": "a@[127.0.0.1]"},
-      {"mime": "From: Bank <a@Bank.example>"},
-      {"mime": "From: a@mill.example\nSender: a@bank.example"},
-      {"mime": "From: a@bank.example", "sender": "a@mill.example"},
-      {"subject": "a", "text": "b", "sender": "a@bank.example"}
-    """
-NO_KEY = '[({"POSTRIDER_SEAL_KEY": None}, "no key to seal")]'
-EXCEPTED: list[Excepted] = [
-    Excepted(
-        [
-            "python_verdicts.py: test_sealed_and_unsealed_content_get_the_verdicts_of_the_vectors",
-            "content.test.ts: sealed and unsealed content get the verdicts of the vectors",
-            "python_django.py: "
-            + "test_a_reset_from_a_domain_that_serve_does_not_allow_is_only_logged_as_the_production_guide_says",
-        ],
-        "Mail from a domain that no replica allows is recorded and waits. The release refused it.",
-        [
-            ("mail_verdicts.json", f'"mail from the domain": [{OTHER_DOMAINS}],', ""),
-            ("mail_verdicts.json", '"accepted": [', f'"accepted": [{OTHER_DOMAINS},'),
-            ("python_django.py", '(({}, refusal), ({"POSTRIDER_SEAL_KEY": None}, "no key to seal"))', NO_KEY),
-        ],
-    ),
-    Excepted(
-        ["stage.py: add_receivers"],
-        "The program no longer takes --owner for --customer. The packages do not use that flag.",
-        [("stage.py", '"add", "--owner", "42"', '"add", "--customer", "42"')],
-    ),
-]
+EXCEPTED: list[Excepted] = []
 
 
 def output(*command: str | Path) -> bytes:

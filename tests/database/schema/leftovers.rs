@@ -1,6 +1,6 @@
 //! An upgrade drops what only earlier releases used, and never an object of the host.
 
-use support::releases::{self, LAST};
+use support::releases;
 
 use crate::schema::fixture::{SchemaFixture, WAYS, Way};
 
@@ -52,7 +52,7 @@ async fn neither_a_new_database_nor_an_upgraded_one_has_leftovers() {
 
 #[tokio::test]
 async fn an_unused_function_stays_if_an_object_of_the_host_needs_it() {
-    let mut site = SchemaFixture::restored(LAST).await;
+    let mut site = SchemaFixture::restored("0.11.0").await;
     let objects =
         "create view public.paid as select postrider.send_webhook_with_5_arguments('acme', 'invoice.paid', '{}');
                    create table public.invoices (id uuid default postrider_identity.uuid_v7())";
@@ -69,7 +69,7 @@ async fn an_unused_function_stays_if_an_object_of_the_host_needs_it() {
 async fn a_view_that_prevents_the_upgrade_is_named_and_stays() {
     let views = [
         ("0.2.0", "select postrider.send_webhook('acme', 'invoice.paid', '{}')"),
-        (LAST, "select * from postrider.delivery_holds"),
+        ("0.11.0", "select * from postrider.delivery_holds"),
     ];
     for ((release, query), way) in views.into_iter().flat_map(|view| WAYS.map(|way| (view, way))) {
         let mut site = SchemaFixture::restored(release).await;
@@ -88,7 +88,7 @@ async fn a_view_that_prevents_the_upgrade_is_named_and_stays() {
 
 /// For a role that only records, Django's migration checks that each function of its own release exists.
 #[tokio::test]
-async fn the_function_that_only_the_django_package_of_0_11_0_asks_for_exists() {
+async fn the_function_that_only_the_django_package_of_0_12_0_asks_for_exists() {
     let database = support::database().await;
     assert!(database.scalar::<bool>("select to_regproc('postrider.is_next') is not null").await);
 }

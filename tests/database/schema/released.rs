@@ -5,23 +5,14 @@ use support::releases::{self, LAST};
 use crate::schema::fixture::{SchemaFixture, Way};
 
 /// `doctor` prints a grant with the types of any function that a role may not call, so all but triggers are released.
-/// The four that are left out had no caller, and the manual did not show them.
 const FUNCTIONS: &str = "
     select format('%s(%s) returns %s', oid::regproc, pg_get_function_arguments(oid), pg_get_function_result(oid)),
            oid::regprocedure::text
       from pg_proc
-     where pronamespace::regnamespace::text like 'postrider%' and prorettype <> 'trigger'::regtype
-       and proname not in ('new_id_in_plpgsql', 'send_mail_with_17_arguments', 'send_webhook_with_5_arguments', 'uuid_v7')";
+     where pronamespace::regnamespace::text like 'postrider%' and prorettype <> 'trigger'::regtype";
 
-/// These defaults were changed on purpose. `put_account` keeps an omitted value, which 0.11.0 reset.
-const NEW_DEFAULTS: [(&str, &str); 2] = [
-    (
-        "given_name text DEFAULT NULL::text, family_name text DEFAULT NULL::text, active boolean DEFAULT true",
-        "given_name text DEFAULT '<unchanged>'::text, family_name text DEFAULT '<unchanged>'::text, \
-         active boolean DEFAULT NULL::boolean",
-    ),
-    ("language text DEFAULT NULL::text) returns boolean", "language text DEFAULT '<unchanged>'::text) returns boolean"),
-];
+/// The defaults that were changed on purpose: a part of a released signature, and what it is today.
+const NEW_DEFAULTS: [(&str, &str); 0] = [];
 
 /// A running statement reads a function's new text in its old language.
 const IN_ANOTHER_LANGUAGE: &str =
@@ -105,7 +96,7 @@ async fn a_statement_that_began_before_the_upgrade_goes_on_calling_its_functions
 
 #[tokio::test]
 async fn a_role_that_was_granted_each_table_by_name_gets_the_new_table_of_scim() {
-    let mut site = SchemaFixture::restored(LAST).await;
+    let mut site = SchemaFixture::restored("0.11.0").await;
     site.run(":owner", "grant select, insert on postrider_identity.scim_links to :app").await;
     site.migrate(":owner", Way::Migrate).await.unwrap();
 

@@ -13,6 +13,7 @@ use crate::upgrade::fixture::UpgradeFixture;
 use crate::upgrade::letters::channel_name;
 use crate::upgrade::receivers::Mood;
 use crate::upgrade::{DROPPED_COLUMNS, DUMP, dump, dumps, released};
+use support::releases::{self, LAST};
 use support::{TestDatabase, migrate};
 
 const SOON: Duration = Duration::from_secs(120);
@@ -87,11 +88,21 @@ async fn is_read_as_written(connection: &mut PgConnection, row: &Value) {
 }
 
 #[tokio::test]
+async fn a_dump_of_the_last_release_waits_for_an_operator() {
+    let database = dump::restore(&releases::file(LAST, DUMP), 1).await;
+    let connection = &mut database.connect().await;
+    migrate(connection).await;
+
+    let operator = Operator::new("a test").unwrap();
+    assert!(queue::release_restored(connection, &operator).await.unwrap(), "the dump was not taken for a copy");
+    assert!(!queue::release_restored(connection, &operator).await.unwrap(), "the release did not last");
+}
+
+#[tokio::test]
 async fn what_an_earlier_release_left_pending_is_delivered() {
     for (release, file) in dumps() {
         let world = UpgradeFixture::new(Mood::Well).await;
-        let site = RestoredDatabase { database: dump::restore(&file, world.receivers.port()).await, world };
-        migrate(&mut site.database.connect().await).await;
+        let site = RestoredDatabase { database: dump::recover(&file, world.receivers.port()).await, world };
         let before = site.rows().await;
         let subsystem = site.world.start(&site.database).await;
         // Some deliveries must wait: until tomorrow, until a receiver fetches them, for the end of a hold, or behind a

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, SecondsFormat, Utc};
 use postrider::local::postgres::Binaries;
+use postrider::queue::{Operator, release_restored};
 use serde_json::Value;
 use sqlx::AssertSqlSafe;
 
@@ -63,6 +64,15 @@ pub async fn restore(file: &Path, receivers: u16) -> TestDatabase {
     let mut connection = database.connect().await;
     sqlx::raw_sql(AssertSqlSafe(text)).execute(&mut connection).await.unwrap();
     bring_forward(&database, taken_at).await;
+    database
+}
+
+/// Like [`restore`], and then migrates and releases the database, as an operator does who wants it to send.
+pub async fn recover(file: &Path, receivers: u16) -> TestDatabase {
+    let database = restore(file, receivers).await;
+    let connection = &mut database.connect().await;
+    support::migrate(connection).await;
+    release_restored(connection, &Operator::new("olga").unwrap()).await.unwrap();
     database
 }
 

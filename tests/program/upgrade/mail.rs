@@ -7,8 +7,8 @@ use sqlx::PgConnection;
 use crate::upgrade::fixture::{UpgradeFixture, seal_key};
 use crate::upgrade::receivers::Mood;
 use crate::upgrade::{dump, dumps_since};
+use support::eventually;
 use support::program::TIMEOUT;
-use support::{eventually, migrate};
 
 // The dumps of releases hold these values, so they never change.
 
@@ -45,8 +45,7 @@ pub async fn store(connection: &mut PgConnection) {
 async fn the_large_and_bulk_mail_of_an_earlier_release_arrives_whole_and_a_replaced_one_does_not() {
     for (release, file) in dumps_since("0.3.0") {
         let world = UpgradeFixture::new(Mood::Well).await;
-        let database = dump::restore(&file, world.receivers.port()).await;
-        migrate(&mut database.connect().await).await;
+        let database = dump::recover(&file, world.receivers.port()).await;
         let subsystem = world.start(&database).await;
         eventually(TIMEOUT, &format!("no mail of {release} is pending"), async || {
             let is_done = "select not exists (select from postrider.deliveries

@@ -26,7 +26,7 @@
 //! Rename the statements, the hosts' SQL and the chart's defaults, and renew them by hand from the source and the manual.
 //! Each new flag of `serve` needs a row with its effect in `src/service/plan/released.rs`. Name the release as `LAST` in
 //! `tests/support/src/releases.rs`, in `tests/install/released_packages.py`, and as the default `FROM` of
-//! `make rolling-upgrade`. A dump from after 0.11.0 counts as restored, so a test that sends from it must release it first.
+//! `make rolling-upgrade`. A dump from after 0.11.0 counts as restored, so a test that sends from it calls [`dump::recover`].
 
 mod carried_over;
 mod dump;

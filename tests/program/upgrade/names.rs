@@ -26,12 +26,12 @@ use crate::upgrade::{dump, http};
 use support::outbound::dns::{Dns, Found};
 use support::program::{Serve, run};
 use support::releases::{DUMP, Part, keep_names, kept, promised, released, unpack};
-use support::{TempDirExt, TestDatabase, migrate, temp_dir};
+use support::{TempDirExt, TestDatabase, temp_dir};
 
 const SOON: Duration = Duration::from_secs(60);
 
 /// Every path that `serve` serves with the flags of [`UpgradedServer`]. `make api` checks those of the API.
-const PATHS: [&str; 19] = [
+const PATHS: [&str; 21] = [
     "/jwks.json",
     "/metrics",
     "/health/live",
@@ -49,6 +49,8 @@ const PATHS: [&str; 19] = [
     "/admin/receivers",
     "/admin/holds",
     "/admin/channels/{name}",
+    "/admin/announcements/{id}",
+    "/admin/replicas",
     "/admin/history",
     "/admin/assets/{name}",
 ];
@@ -97,8 +99,7 @@ impl UpgradedServer {
         // A field of JSON shows only if a row has it, and the largest dump has rows of every kind.
         let files = released(DUMP).into_iter().map(|(_, file)| file);
         let file = files.max_by_key(|file| unpack(file).len()).unwrap();
-        let database = dump::restore(&file, world.receivers.port()).await;
-        migrate(&mut database.connect().await).await;
+        let database = dump::recover(&file, world.receivers.port()).await;
         let (url, relay) = (database.url(), format!("smtp+plain://{}", world.mailbox.address()));
         let key = signing_key_files()[0].to_str().unwrap().to_owned();
         let link = scratch.arg("link.key");

@@ -76,9 +76,8 @@ const FIRST_RELEASE: &str = "0.2.0";
 async fn the_mail_headers_and_secrets_that_an_earlier_release_sealed_arrive_whole() {
     for (release, file) in dumps_since(FIRST_RELEASE) {
         let world = UpgradeFixture::new(Mood::Well).await;
-        let database = dump::restore(&file, world.receivers.port()).await;
+        let database = dump::recover(&file, world.receivers.port()).await;
         let connection = &mut database.connect().await;
-        migrate(connection).await;
         move_endpoint(connection, world.receivers.url("/mill")).await;
         let event = sqlx::query("select postrider.send_webhook($1, 'flour.ground', '1')").bind(CUSTOMER);
         event.execute(&mut *connection).await.unwrap();

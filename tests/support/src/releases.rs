@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The release whose interfaces are promised, and whose replicas may run beside this one.
-pub const LAST: &str = "0.11.0";
+pub const LAST: &str = "0.12.0";
 
 /// The ending of a release's database.
 pub const DUMP: &str = ".sql.gz";

@@ -41,7 +41,10 @@ impl Scene {
                 "truncate postrider.deliveries, postrider.delivery_holds, postrider.delivery_lanes,
                           postrider.delivery_orderings, postrider.delivery_releases, postrider.replicas,
                           postrider.webhook_endpoints, postrider.bodies, postrider.channel_activity,
-                          postrider.operator_plans, postrider.postponed_cancels, postrider.relay_budgets cascade;
+                          postrider.operator_plans, postrider.postponed_cancels, postrider.relay_budgets,
+                          postrider.delivery_wakes cascade;
+                 -- The scene shows the original database, and no copy of it.
+                 update postrider.channels set served_in = null, marked_by = null;
                  insert into postrider.webhook_endpoints (id, owner, url, event_types)
                       values (gen_random_uuid(), 'acme', '{endpoint}', '{{*}}');
                  insert into postrider.replicas (id, release, channels, started_at, seen_at)

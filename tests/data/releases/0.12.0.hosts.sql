@@ -89,3 +89,24 @@ select postrider.put_account('42', 'ada', 'ada@rcpt.example', active => true);
 select relay, provider_message_id from postrider.deliveries where channel = 'email';
 select postrider.enqueue('audit_witness', 'witness', 'witness.jsonl', '{"size": 7}', ordering_key => 'audit log');
 select postrider.try_call('select to_jsonb(postrider.log_out($1[1]))', array['']) #>> '{error,message}';
+select postrider.set_announcements('42', false);
+select postrider.wants_announcements('42');
+select postrider.put_account('42', 'ada', 'ada@rcpt.example', active => false);
+select postrider.put_group('acme', 'Acme'), postrider.put_group('globex', 'Globex');
+select postrider.put_member('acme', '42');
+select postrider.remove_member('acme', '42');
+select postrider.log_out('42');
+select postrider.tell_streams('account-disabled', '42');
+select recorded_at, payload ->> 'owner_name' as destination, payload ->> 'ended' as ended, payload ->> 'evidence' as evidence
+  from postrider.events
+ where kind = 'access_ended' and payload ->> 'account_id' = postrider.account_id('42')::text
+ order by recorded_at;
+select postrider.send_mail(array['ada@rcpt.example'], subject => 'Trial', text => 'It ends soon.', delay => '12 hours');
+select postrider.put_account('43', 'bob', postrider.mail_address('bob@rcpt.example'));
+select postrider.remove_group('globex'), postrider.remove_account('43');
+select id, event_id, channel, owner, subject, ordering_key, destination, payload, metadata, status, status_since, attempt,
+       last_error, created_at, relay, provider_message_id
+  from postrider.deliveries;
+select id, kind, payload, recorded_at from postrider.events;
+select channel, owner, kind, held_since, held_by from postrider.delivery_holds;
+select id, owner, url, description, event_types, is_ordered, failing_since, created_at from postrider.webhook_endpoints;
