@@ -50,7 +50,7 @@ async fn a_host_starts_while_the_next_release_migrates() {
 #[tokio::test]
 async fn the_last_release_can_start_on_todays_schema_and_the_one_before_cannot() {
     let oldest = support::database().await.scalar::<i64>("select oldest_migration from postrider.compatibility").await;
-    for (release, can_start) in [("0.10.0", false), (support::releases::LAST, true)] {
+    for (release, can_start) in [("0.11.0", false), (support::releases::LAST, true)] {
         let mut site = SchemaFixture::restored(release).await;
         let known = site.texts("select max(abs(version))::text from postrider.queue_migrations").await;
         assert_eq!(known[0].parse::<i64>().unwrap() >= oldest, can_start, "{release}");
