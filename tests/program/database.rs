@@ -6,7 +6,7 @@ use postrider::local::postgres::{Found, look};
 use sqlx::{ConnectOptions, PgConnection};
 use uuid::Uuid;
 
-use crate::fixtures::{Receiving, sign_out};
+use crate::fixtures::{Receiving, name_server, sign_out};
 use support::program::{TIMEOUT, command, run, run_command, secret, signal};
 use support::{TempDirExt, eventually, temp_dir};
 
@@ -18,6 +18,26 @@ async fn connect(data: &Path) -> PgConnection {
 async fn is_listed(data: &str, id: Uuid, status: &str) -> bool {
     let listed = run(&["deliveries", "list", "--json", "--data", data]).await.json();
     listed.as_array().unwrap().iter().any(|one| one["id"] == id.to_string() && one["status"] == status)
+}
+
+#[tokio::test]
+async fn no_command_chooses_a_private_database_without_a_url_or_a_folder() {
+    let scratch = temp_dir();
+    let key = secret(&scratch, "webhook.key");
+    let at_home = async |words: &[&str]| {
+        let mut command = command(words);
+        command.env("XDG_STATE_HOME", scratch.join("state"));
+        run_command(command).await
+    };
+    for words in
+        [&["serve", "--listen", "127.0.0.1:0", "--webhook-key", &key][..], &["migrate"], &["deliveries", "list"]]
+    {
+        at_home(words).await.failed(2, &["no database: DATABASE_URL is not set\n", "--data", "POSTRIDER_SETTINGS"]);
+    }
+
+    let checked = at_home(&["doctor", "--name-server", name_server()]).await;
+    assert!(checked.code == Some(8) && checked.stdout.starts_with("fail  database        no database"), "{checked:?}");
+    assert!(!scratch.join("state").exists());
 }
 
 #[tokio::test]

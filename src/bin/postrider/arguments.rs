@@ -85,12 +85,11 @@ pub(super) struct GlobalArguments {
     #[arg(long, global = true, env = "POSTRIDER_SETTINGS", value_name = "FILE")]
     settings: Option<PathBuf>,
 
-    /// The database, as a postgresql:// URL. Default: the private PostgreSQL in --data. An empty URL needs --data.
+    /// The database, as a postgresql:// URL. Only `dev` and `demo` run without it or --data.
     #[arg(long, global = true, env = "DATABASE_URL", hide_env_values = true, value_name = "URL")]
     pub(super) database_url: Option<String>,
 
-    /// The folder of the private PostgreSQL, which is used without --database-url. Default: /var/lib/postrider for
-    /// root, else postrider in $XDG_STATE_HOME or ~/.local/state.
+    /// The folder of the private PostgreSQL, which is used without --database-url. `serve` creates it if necessary.
     #[arg(long, global = true, env = "POSTRIDER_DATA", value_name = "DIR")]
     pub(super) data: Option<PathBuf>,
 

@@ -1,4 +1,4 @@
-//! Finds the database of a command: the one that its settings name, or else the private PostgreSQL.
+//! Finds the database of a command: the one of `--database-url`, or else the private PostgreSQL in `--data`.
 
 use std::ops::Deref;
 use std::path::PathBuf;
@@ -104,15 +104,24 @@ fn has_empty_url(global: &GlobalArguments) -> bool {
     global.database_url.is_some() || std::env::var_os("DATABASE_URL").is_some()
 }
 
+/// `dev` and the demo fill in a folder of their own. No other command gets a default: if a deployment lacked its URL, a
+/// private database would be ready, and the application's messages would expire in the real one.
 fn data_folder(global: &GlobalArguments) -> Result<PathBuf, Failure> {
-    match &global.data {
-        Some(data) => Ok(data.clone()),
-        // A deployment has failed to fill in the URL. A private database would be ready, and the application's messages
-        // would expire in the real one.
-        None if has_empty_url(global) => Err(Failure::new(Exit::Usage, "no database: DATABASE_URL is empty")
+    global.data.clone().ok_or_else(|| {
+        let problem = if has_empty_url(global) { "is empty" } else { "is not set" };
+        Failure::new(Exit::Usage, format!("no database: DATABASE_URL {problem}"))
             .advise("set DATABASE_URL or --database-url to your application's database")
-            .advise("for a private PostgreSQL, unset DATABASE_URL or pass --data")),
-        None => default_data_folder().map_err(to_failure),
+            .advise("for the database of `postrider dev`, set POSTRIDER_SETTINGS as it prints")
+            .advise(private_database_advice())
+    })
+}
+
+/// Names the folder that 0.12.0 used without `--data`, if it has a database.
+fn private_database_advice() -> String {
+    let has_database = |folder: &PathBuf| matches!(postgres::look(folder), Ok(Found::Running(_) | Found::Stopped));
+    match default_data_folder().ok().filter(has_database) {
+        Some(folder) => format!("for the private PostgreSQL in {}, pass that folder as --data", folder.display()),
+        None => "for a private PostgreSQL, name its folder with --data (POSTRIDER_DATA)".to_owned(),
     }
 }
 

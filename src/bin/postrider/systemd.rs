@@ -61,7 +61,7 @@ pub(crate) fn with_credentials(command: Command, settings: Option<&Path>, warnin
 }
 
 /// `None` if the credential was not passed. One that is empty or cannot be read counts as its path, which a command
-/// refuses if it needs the setting. Without any value, `serve` would start a private database or drop mail.
+/// refuses if it needs the setting. Without any value, `serve` would drop mail or use the database in --data.
 fn read_credential(file: &Path, kind: CredentialFormat, warnings: &mut Vec<String>) -> Option<Vec<OsString>> {
     if !file.exists() {
         return None;

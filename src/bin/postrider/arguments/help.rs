@@ -23,7 +23,7 @@ const ESSENTIAL_SERVE_FLAGS: [(&str, &[(&str, &str)]); 5] = [
     (
         "Start",
         &[
-            ("database-url", "Your database. Default: a private PostgreSQL"),
+            ("database-url", "Your application's database"),
             ("migrate", "Create or update the tables first"),
             ("settings", "Lines such as POSTRIDER_LISTEN=127.0.0.1:8642"),
             ("listen", "Admin page, API, metrics, health"),
@@ -35,7 +35,7 @@ const ESSENTIAL_SERVE_FLAGS: [(&str, &[(&str, &str)]); 5] = [
         &[
             ("smtp-url", "The relay: smtps://user:password@host:465"),
             ("mail-from", "The default sender"),
-            ("seal-key", "The key that your service seals mail with"),
+            ("seal-key", "The key that your service seals mail with, or none"),
         ],
     ),
     (

@@ -142,7 +142,7 @@ fn is_in_own_folder(global: &GlobalArguments) -> bool {
     global.database_url.as_deref().is_none_or(str::is_empty) && global.data.is_none()
 }
 
-/// Defaults to a folder beside that of `serve`, so that neither sees the other's deliveries.
+/// Defaults to a folder that only the demo uses.
 fn with_demo_folder(global: &GlobalArguments) -> Result<GlobalArguments, Failure> {
     let mut global = global.clone();
     if is_in_own_folder(&global) {
