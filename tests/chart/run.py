@@ -210,6 +210,7 @@ class Scenario:
         before = {database: len(self.receiver.got(f"/{database}")) for database in REPLICAS}
         # YAML reads `on` as true, and the name needs quotes in a settings file.
         self.settings |= {"POSTRIDER_ISSUER": "https://new.example", "POSTRIDER_SEND": True}
+        self.settings |= {"POSTRIDER_TAKE_OVER": "https://id.example"}
         self.settings |= {"POSTRIDER_SERVICE_NAME": "Ada's # 1", "POSTRIDER_API_PER_SECOND": 1_000_000}
         sent = 0
         with ThreadPoolExecutor() as pool:

@@ -165,6 +165,14 @@ impl Replicas {
         self.iter().filter_map(|replica| replica.channels.get(channel)).map(has).reduce(|any, next| any || next)
     }
 
+    /// The values that the replicas have for the setting `flag`, in the channels in which they can send.
+    #[cfg(feature = "embed")]
+    pub(crate) fn values_of_setting(&self, flag: &str) -> Vec<String> {
+        let services = self.iter().flat_map(|replica| replica.channels.values()).filter(|service| service.can_send());
+        let settings = services.flat_map(|service| &service.settings).filter(|setting| setting.flag == flag);
+        settings.flat_map(|setting| setting.values.clone()).collect()
+    }
+
     pub(in crate::queue) fn settings_mismatches(&self) -> impl Iterator<Item = SettingsMismatch<'_>> {
         self.iter()
             .flat_map(|replica| replica.channels().filter_map(|channel| self.settings_mismatch(replica, channel)))

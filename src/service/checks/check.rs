@@ -38,7 +38,7 @@ pub struct CheckResult {
     pub found: String,
     /// Always `None` if the check passed.
     pub mend: Option<String>,
-    /// `serve` could deliver nothing, so it does not start.
+    /// `serve` could deliver nothing, or would do harm, so it does not start.
     #[serde(skip)]
     pub is_fatal: bool,
 }
@@ -69,7 +69,7 @@ impl CheckResult {
         }
     }
 
-    /// Marks a failed check that stops every delivery.
+    /// Marks a failed check that stops the start.
     pub fn into_fatal(self) -> Self {
         Self { is_fatal: true, ..self }
     }

@@ -1,7 +1,7 @@
 //! Warns of a start with other settings than the database's last one, as on a snapshot or a branch of production.
 //!
 //! Those look like a failover, so the queue does not hold them as it holds a restored dump. This check stops nothing
-//! either, because a service may change its issuer, and its password resets must go out.
+//! either, because a service may change its webhook key, and its password resets must go out.
 
 use std::collections::BTreeMap;
 
@@ -9,6 +9,7 @@ use sqlx::PgConnection;
 use sqlx::types::Json;
 
 use super::check::CheckResult;
+use super::take_over::ISSUER_FLAG;
 use crate::host::channel::Channels;
 use crate::model::diagnosis::SEND_OFF_FLAG;
 use crate::queue::read_restore;
@@ -25,6 +26,8 @@ pub(super) async fn check_changed_settings(
         channels.iter_with_policies().map(|(_, policy)| policy.service()).filter(|service| service.can_send());
     // A setting is binding if receivers would refuse messages that were sent with another value.
     let binding = sending.flat_map(|service| &service.settings).filter(|setting| setting.is_binding);
+    // `take_over` judges and stores the issuer.
+    let binding = binding.filter(|setting| setting.flag != ISSUER_FLAG);
     let current: ValuesByFlag = binding.map(|setting| (setting.flag.clone(), setting.values.clone())).collect();
 
     let read_previous = sqlx::query_scalar("select c.last_settings from postrider.compatibility c");

@@ -11,3 +11,4 @@ pub mod receivers;
 pub mod server;
 pub mod settings;
 pub(super) mod start;
+pub mod take_over;

@@ -93,8 +93,15 @@ pub(crate) fn check_dkim_algorithm(settings: &Settings) -> Option<CheckResult> {
     has_ed25519.then(|| CheckResult::warn("DKIM", ED25519_WARNING, ED25519_ADVICE))
 }
 
-/// `None` if there is a seal key or `none`, or no mail is sent.
+/// `None` if there is a seal key or `none`, or no mail is sent. With a mail catcher, the start goes on without a key,
+/// so this only warns: the catcher may be a real relay.
 pub(crate) fn check_missing_seal_key(settings: &Settings) -> Option<CheckResult> {
+    // The check of the relays reports a URL that cannot be read.
+    if settings.real_relay_names().is_ok()
+        && let Err(failure) = settings.check_sealing(&HostComponents::default())
+    {
+        return Some(CheckResult::from_failure("seal keys", &failure));
+    }
     (settings.has_relay() && settings.seal_keys.is_empty()).then(|| {
         CheckResult::warn(
             "seal keys",

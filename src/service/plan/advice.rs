@@ -15,7 +15,8 @@ use super::{HostComponents, Settings, StartupPlan};
 use crate::service::failure::Failure;
 use crate::service::http::credentials::{CredentialRole, hash_password};
 
-const MAIL: &str = "--smtp-url smtps://relay.example --mail-from post@mill.example";
+const RELAY: &str = "--smtp-url smtps://relay.example --mail-from post@mill.example";
+const MAIL: &str = "--smtp-url smtps://relay.example --mail-from post@mill.example --seal-key none";
 const WEBHOOKS: &str = "--webhook-key {secret}";
 const LOGOUT: &str = "--issuer https://id.example --signing-key {keys}/p256_pkcs8.pem";
 const LINKS: &str = "--issuer https://id.example --signing-key {keys}/p256_pkcs8.pem --link-key {secret}";
@@ -48,7 +49,7 @@ const ADVICE: &[(&str, &str)] = &[
     (MAIL, "--bounce-address bounces@mill.example"),
     (MAIL, "--dkim-key {rsa} --dkim-selector mail"),
     (MAIL, "--dkim-key {rsa} --dkim-selector mail --dkim-without-date-and-id"),
-    (MAIL, "--seal-key {secret}"),
+    (RELAY, "--seal-key {secret}"),
     (MAIL, "--link-key {secret} --pages https://mill.example"),
     (MAIL, "--extra-roots {keys}/refused_certificate.pem"),
     (MAIL, "--monitor-url https://monitor.example/ping"),
@@ -58,7 +59,8 @@ const ADVICE: &[(&str, &str)] = &[
     (MAIL, "--migrate"),
     (WEBHOOKS, "--without-identity"),
     (MAIL, "--keep-events 90d"),
-    (LINKS, "--smtp-url smtps://relay.example --alerts-page /alerts"),
+    (LINKS, "--smtp-url smtps://relay.example --seal-key none --alerts-page /alerts"),
+    (LOGOUT, "--take-over https://old.example"),
     (LOGOUT, "--drop-mail"),
     (LOGOUT, "--signing-key {rsa}"),
     (LOGOUT, "--retry-statuses 403,404"),

@@ -8,7 +8,7 @@ mod keyless;
 pub(super) mod mail;
 pub(super) mod monitor;
 pub(super) mod own;
-mod relay_lists;
+pub(super) mod relay_lists;
 pub(super) mod relay_url;
 #[cfg(test)]
 mod released;
@@ -57,8 +57,6 @@ pub(super) struct HostComponents {
     pub(super) directory: Option<Arc<dyn Directory>>,
     pub(super) channels: Vec<ChannelFactory>,
     pub(super) has_simple_channel: bool,
-    /// A host has started Postrider, and `serve` or `dev` has not.
-    pub(super) is_embedded: bool,
     pub(super) observers: Vec<Arc<dyn Observer>>,
     pub(super) parent: Option<ractor::ActorCell>,
     pub(super) installs_metrics: bool,
@@ -211,7 +209,7 @@ impl StartupPlan {
         let channels = keyless::add_recording(&channels, settings, parts, link_keys.is_some(), &host_channels);
 
         settings.read_seal_keys()?;
-        settings.check_host_seals(parts)?;
+        settings.check_sealing(parts)?;
 
         Ok(Self {
             channels,
@@ -326,7 +324,7 @@ fn parse_bare_url(text: &str) -> Option<Url> {
     (is_bare && text.bytes().all(|byte| byte.is_ascii_graphic())).then_some(url)
 }
 
-fn is_on_this_machine(issuer: &str) -> bool {
+pub(super) fn is_on_this_machine(issuer: &str) -> bool {
     parse_bare_url(issuer).is_some_and(|url| url.host().is_some_and(|host| is_loopback_host(&host.to_owned())))
 }
 

@@ -1,9 +1,14 @@
-//! Assigns the relays of the settings to the channels `email` and `announcement`, by their option `bulk=`.
+//! Assigns the relays of the settings to the channels `email` and `announcement`, by their option `bulk=`, and
+//! tells real relays from mail catchers.
 
 use super::relay_url::invalid_url_failure;
 use crate::channels::mail::relays::{BulkOption, Relay, Smtp};
 use crate::service::failure::{Exit, Failure};
+use crate::service::settings::Settings;
 use crate::telemetry::metrics::RelayList;
+
+/// Mail servers and providers' APIs listen below this port, and mocks and mail catchers at or above it.
+const MIN_UNPRIVILEGED_PORT: u16 = 1024;
 
 #[derive(Default)]
 pub(super) struct RelayLists {
@@ -55,4 +60,26 @@ impl RelayLists {
             format!("through {}; bulk mail through {}", join(&self.main), join(&self.bulk))
         }
     }
+}
+
+impl Settings {
+    /// The URLs, without their logins, of the relays that are no mocks or mail catchers.
+    pub(in crate::service) fn real_relay_names(&self) -> Result<Vec<String>, Failure> {
+        Ok(RelayLists::parse(&self.smtp_urls)?
+            .all
+            .iter()
+            .filter(|relay| is_real(relay))
+            .map(Relay::to_string)
+            .collect())
+    }
+}
+
+fn is_real(relay: &Relay) -> bool {
+    relay.loopback_addresses().is_none() || relay.port() < MIN_UNPRIVILEGED_PORT
+}
+
+/// Judges a relay by the name that a delivery stores. An API's URL would need a login, so the name is read as SMTP.
+pub(in crate::service) fn is_name_of_real_relay(name: &str) -> bool {
+    let relay = name.split_once("://").and_then(|(_, address)| Relay::parse(&format!("smtp://{address}")).ok());
+    relay.is_some_and(|relay| is_real(&relay))
 }

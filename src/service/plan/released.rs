@@ -92,6 +92,7 @@ const SETTINGS_BY_PROGRAM_TEST: &[(&str, &str)] = &[
     ("a_relay_and_a_sender_are_enough_to_send_any_mail_for_each_tenant", "mail-domain=MAIL_DOMAINS"),
     ("a_folder_adds_mails_and_languages_and_a_bad_one_keeps_the_old_templates", "mail-templates=MAIL_TEMPLATES"),
     ("sealed_mail_opens_only_as_it_was_sealed_and_waits_for_its_key", "seal-key=SEAL_KEYS"),
+    ("an_announced_change_of_the_issuer_rolls_and_then_ends", "take-over=TAKE_OVER"),
     ("a_replica_without_a_relay_leaves_all_mail_to_one_with_a_relay", "drop-mail=DROP_MAIL"),
     ("events_are_deleted_at_their_age_only_if_the_operator_asks", "keep-events=KEEP_EVENTS"),
     ("webhooks_need_no_identity_schema_and_it_can_be_added_later", "migrate=MIGRATE without-identity=WITHOUT_IDENTITY"),
@@ -107,10 +108,11 @@ const OTHER_COMMAND_VARIABLES: [&str; 4] = ["IN_CONTAINER", "JWKS_URI", "KEY_ALG
 type FlagVariableValue<'a> = (&'a str, &'a str, &'a str);
 
 /// These switch on every channel.
-const BASE_SETTINGS: [FlagVariableValue; 8] = [
+const BASE_SETTINGS: [FlagVariableValue; 9] = [
     ("issuer", "ISSUER", "https://id.example"),
     ("signing-key", "SIGNING_KEYS", "first.pem#a"),
     ("smtp-url", "SMTP_URLS", "smtps://relay.example:465"),
+    ("seal-key", "SEAL_KEYS", "none"),
     ("link-key", "LINK_KEYS", "secret"),
     ("webhook-key", "WEBHOOK_KEY", "secret"),
     ("ssf", "SSF", ""),

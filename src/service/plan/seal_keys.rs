@@ -1,19 +1,13 @@
 //! Reads the seal keys, and refuses settings that would store messages in clear by accident.
 //!
 //! The refusal comes at the start or the reload, because a refusal in `send` would show only when a reset is lost.
-//! `serve` starts without a key, because applications seal their own mail, and plain SQL cannot seal.
 
 use super::HostComponents;
-use super::relay_lists::RelayLists;
 use crate::channels::mail::SealKey;
-use crate::channels::mail::relays::Relay;
 use crate::service::failure::{Exit, Failure};
 use crate::service::settings::Settings;
 use crate::service::settings::given_keys::{self, Key};
 use crate::service::settings::naming::SettingNameStyle;
-
-/// Mail servers and providers' APIs listen below this port, and mocks and mail catchers at or above it.
-const MIN_UNPRIVILEGED_PORT: u16 = 1024;
 
 impl Settings {
     /// Returns no keys for `none`.
@@ -57,10 +51,10 @@ impl Settings {
             .advise(self.clear_text_advice()))
     }
 
-    /// Refuses a host that sends mail or simple messages, and has neither a key nor `none`.
-    pub(super) fn check_host_seals(&self, parts: &HostComponents) -> Result<(), Failure> {
+    /// Refuses a process that sends mail or simple messages, and has neither a key nor `none`.
+    pub(in crate::service) fn check_sealing(&self, parts: &HostComponents) -> Result<(), Failure> {
         let has_content = self.has_relay() || parts.has_simple_channel;
-        if !parts.is_embedded || !has_content || !self.seal_keys.is_empty() || self.is_for_tests()? {
+        if !has_content || !self.seal_keys.is_empty() || self.is_for_tests()? {
             return Ok(());
         }
         let what = "there is no seal key, so the database and its backups would show the links and codes in waiting \
@@ -78,8 +72,7 @@ impl Settings {
         if !self.has_relay() {
             return Ok(!self.networks.allow_network_for_tests_and_demos.is_empty());
         }
-        let is_mock = |relay: &Relay| relay.loopback_addresses().is_some() && relay.port() >= MIN_UNPRIVILEGED_PORT;
-        Ok(RelayLists::parse(&self.smtp_urls)?.all.iter().all(is_mock))
+        Ok(self.real_relay_names()?.is_empty())
     }
 
     /// The usual renaming of flags would give the plural variable, which cannot hold a key.

@@ -106,6 +106,12 @@ pub struct Settings {
     #[arg(long, env = "POSTRIDER_WITHOUT_IDENTITY", value_parser = BoolishValueParser::new())]
     pub without_identity: bool,
 
+    /// The database's present issuer or mail relay, if this process replaces it. Without it, the start refuses another
+    /// issuer, and refuses mail catchers in place of a real relay. The refusal has the URL to pass. Remove it when all
+    /// replicas are replaced. Repeat it for both; in the environment, separate them by commas.
+    #[arg(long, env = "POSTRIDER_TAKE_OVER", value_name = "URL", value_delimiter = ',')]
+    pub take_over: Vec<String>,
+
     /// A PEM file with root certificates, or certificates of single servers, to trust in addition to the system's.
     /// The variable may hold the PEM text itself.
     #[arg(long, env = "POSTRIDER_EXTRA_ROOTS", value_name = "FILE")]
@@ -282,7 +288,7 @@ pub struct Settings {
 
     /// The file with the key that your application seals mail with. Repeat it for other keys: each mail names the key
     /// that it needs. In the environment, separate files by commas; POSTRIDER_SEAL_KEY may hold the key itself.
-    /// The word `none` says that messages are meant to wait in clear. A Rust service that sends mail or simple messages
+    /// The word `none` says that messages are meant to wait in clear. A process that sends mail or simple messages
     /// starts only with a key or `none`, except on mocks.
     #[arg(long = "seal-key", env = "POSTRIDER_SEAL_KEYS", value_name = "FILE", value_delimiter = ',')]
     #[arg(help_heading = MAIL_HEADING)]

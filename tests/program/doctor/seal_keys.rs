@@ -4,8 +4,31 @@ use postrider::channels::mail::Mail;
 
 use crate::channels::mail::custom::{Post, secret};
 use crate::doctor::doctor;
-use support::program::TIMEOUT;
+use crate::fixtures::name_server;
+use support::program::{Serve, TIMEOUT, command, run_command};
 use support::{TempDirExt, eventually, temp_dir};
+
+#[tokio::test]
+async fn serve_and_doctor_refuse_a_real_relay_without_a_seal_key_or_none() {
+    let (scratch, database) = (temp_dir(), support::granted_database().await);
+    let relay = [("POSTRIDER_SMTP_URLS", "smtps://relay.example"), ("POSTRIDER_MAIL_FROM", "post@mill.example")];
+    let serve = || {
+        let mut serve = command(&["serve", "--listen", "127.0.0.1:0", "--name-server", name_server()]);
+        serve.env("DATABASE_URL", database.url()).envs(relay);
+        serve
+    };
+    run_command(serve()).await.failed(2, &["there is no seal key", "--seal-key", "POSTRIDER_SEAL_KEY=none"]);
+    let checked = doctor(&database, &relay, "seal keys").await.concat();
+    assert!(checked.starts_with("fail there is no seal key"), "{checked}");
+
+    for value in [secret(0x8a).0.as_str(), "none"] {
+        let mut serve = serve();
+        serve.env("POSTRIDER_SEAL_KEY", value);
+        Serve::of(&scratch, serve).await.terminate().await;
+        let variables = [relay[0], relay[1], ("POSTRIDER_SEAL_KEY", value)];
+        assert_eq!(doctor(&database, &variables, "seal keys").await.concat(), "");
+    }
+}
 
 #[tokio::test]
 async fn serve_and_doctor_take_none_but_no_hangup_loses_the_key() {

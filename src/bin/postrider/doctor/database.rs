@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
 use postrider::Settings;
+use postrider::internal::checks::take_over;
 use postrider::internal::webhook_key;
 use postrider::queue::{connect_options, pool_options};
 use sqlx::postgres::{PgConnectOptions, PgListener};
@@ -61,6 +62,11 @@ async fn run_connected_checks(
     let schema = queue::check_migrations(connection, database, needs_identity).await;
     let is_schema_usable = schema.is_pass();
     checks.push(schema);
+
+    // Run this before `migrate` too, so that an operator learns of a refusal before the upgrade. The checks of the
+    // schema and the privileges report a table that it cannot read.
+    let refusals = async { Ok(take_over::run_checks(connection, serve).await.unwrap_or_default()) };
+    checks.extend(run_with_timeout("issuer", refusals).await);
 
     if is_schema_usable {
         checks.extend(run_with_timeout("secrets", receivers::check_secrets(connection, &serve.local_secrets())).await);

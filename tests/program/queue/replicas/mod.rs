@@ -38,6 +38,7 @@ impl ReplicasFixture {
         let (url, roots) = (self.database.url(), self.receiving.roots());
         let own = ["--database-url", &url, "--issuer", issuer, "--signing-key", key, "--extra-roots", roots];
         let local = ["--name-server", name_server(), "--allow-network-for-tests-and-demos", "127.0.0.0/8"];
+        let own = [&own[..], &["--take-over", ISSUER]].concat();
         // If it claimed at all, it would be the first to find some deliveries.
         Serve::start(&self.scratch, &[&own[..], &local, &["--poll-interval", sized("200ms", "10ms")]].concat()).await
     }
@@ -131,7 +132,7 @@ async fn a_replica_with_another_issuer_is_named_and_waits_until_the_older_one_en
     let younger = site.serve_as(NEW, &key(&site.scratch).await).await;
     let told = site.run(&["deliveries", "summary"]).await.ok();
     assert!(told.contains(&format!("--issuer is {NEW} in replica")) && told.contains(ISSUER), "{told}");
-    assert!(younger.stderr().contains(&format!("--issuer is {NEW}")), "{}", younger.stderr());
+    assert!(younger.stderr().contains(&format!("POSTRIDER_ISSUER is {NEW}")), "{}", younger.stderr());
     let (_, _, page) = older.get("/admin").await;
     assert!(page.contains("end the older replica"), "{page}");
     let (_, _, page) = older.get("/admin/replicas").await;

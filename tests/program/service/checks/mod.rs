@@ -1,3 +1,4 @@
 //! Tests of `src/service/checks`.
 
 mod database_copy;
+mod take_over;
