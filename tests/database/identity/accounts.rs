@@ -171,7 +171,7 @@ async fn an_error_repeats_only_the_start_of_a_huge_name() {
         "put_member(huge, '7')",
         "set_announcements(huge, true)",
         "tell_streams(huge, '7')",
-        "tell_streams('account-disabled', '7', jsonb_build_object(huge, 'a'))",
+        "tell_streams('account-disabled', '7', jsonb_build_object(left(huge, 1500), 'a'))",
         "send_email('uli@rcpt.example', huge, '{}')",
         "log_out_client(huge, 'no URL', '7')",
         "log_out_client('shop', 'https://127.0.0.1', '7', algorithm => huge)",

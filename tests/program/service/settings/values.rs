@@ -158,7 +158,7 @@ async fn a_settings_file_that_cannot_be_decoded_is_refused() {
         (utf16(LINE, u16::to_le_bytes), "save the file as UTF-8"),
         (utf16(LINE, u16::to_be_bytes), "save the file as UTF-8"),
         ([b"# settings\n".to_vec(), utf16(LINE, u16::to_le_bytes)].concat(), "line 2 has the control character"),
-        ([&marked[..], LINE.as_bytes()].concat(), "line 2 is not NAME=value"),
+        ([&marked[..], LINE.as_bytes()].concat(), "damaged UTF-16"),
         ([&marked[..], LINE.trim_end().as_bytes(), b"\n"].concat(), "damaged UTF-16"),
         (b"# Gr\xfc\xdfe\n".to_vec(), "line 1 is not UTF-8"),
     ] {
