@@ -27,7 +27,8 @@ pub(crate) struct ChannelServingState {
     /// Named lists, such as senders' domains. The channel's SQL function refuses a value that no running process lists.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) offers: BTreeMap<String, Vec<String>>,
-    /// The [revision](super::functions::REVISION) of the process's release. A replica of 0.11.0 stores none.
+    /// The [revision](super::functions::REVISION) of the process's release. Only 0.12.0 reads it, which assigns no
+    /// SCIM groups while a replica stores none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) revision: Option<i32>,
     /// Why the process's claims or recordings fail now.

@@ -144,10 +144,6 @@ begin
 
     if bulk then
         channel := postrider.channel_of_bulk_mail();
-        -- A bulk cancel by 0.11.0 leaves out large mail that lacks this mark.
-        if body is not null then
-            message := message || '{"bulk": true}';
-        end if;
     end if;
     if reference is not null then
         metadata := postrider.metadata_of_reference(reference);

@@ -5,8 +5,8 @@ create or replace function postrider.detach_failure() returns trigger
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
 as $$
 begin
-    -- This runs at the commit. By then the failure may be cancelled, retried or moved, or a replica of 0.11.0 may have
-    -- detached it. Each of these keeps the key's count right by itself.
+    -- This runs at the commit. By then the failure may be cancelled, retried or moved. Each of these keeps the key's
+    -- count right by itself.
     -- Planner hint: `is true` hides a condition from the indexes, so that the row is looked up by id.
     update postrider.deliveries d set ordering_key = null, ordinal = null, claimable = true
      where d.id = new.id and (d.status = 'failed' and d.channel = new.channel and d.ordering_key = new.ordering_key) is true;

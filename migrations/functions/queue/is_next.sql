@@ -1,4 +1,4 @@
--- Nothing calls this. But for a role that only records, the Django migrations of 0.11.0 fail if it does not exist. Drop it when
+-- Nothing calls this. But for a role that only records, the Django migrations of 0.12.0 fail if it does not exist. Drop it when
 -- that release no longer runs beside the current one.
 create or replace function postrider.is_next(of_channel text, of_owner text, recorded timestamptz, lease interval, large integer)
     returns boolean

@@ -9,8 +9,8 @@ use serde::Serialize;
 use sqlx::PgConnection;
 use uuid::Uuid;
 
-use super::assignment::change::{Assignment, update_compatibility};
-use super::assignment::{is_assigned, read_groups};
+use super::assignment::change::Assignment;
+use super::assignment::read_groups;
 use super::destinations::{DestinationRefused, NewDestination, add_destination, set_change_method};
 use super::{ChangeMethod, Scim, change_method, destinations};
 use crate::host::channel::Channels;
@@ -218,10 +218,8 @@ impl ReceiverKind for Destinations {
     }
 
     async fn delete(&self, connection: &mut PgConnection, id: &str) -> Result<(), sqlx::Error> {
-        let was_assigned = is_assigned(connection, DestinationId(id.parse().unwrap_or_default())).await?;
         let delete = "delete from postrider_identity.scim_destinations where id = $1::uuid";
-        sqlx::query(delete).bind(id).execute(&mut *connection).await?;
-        if was_assigned { update_compatibility(connection).await } else { Ok(()) }
+        sqlx::query(delete).bind(id).execute(connection).await.map(drop)
     }
 
     /// The next change asks the destination again whether it supports PATCH.

@@ -17,14 +17,12 @@ pub struct Log {
     pub owners: Vec<String>,
     /// Only deliveries with this status.
     pub status: Option<Status>,
-    /// Has no effect, because an index covers every channel.
-    pub is_indexed: bool,
 }
 
 impl Log {
     /// All deliveries of `owners`.
     pub fn of(channel: ChannelName, owners: Vec<String>) -> Self {
-        Self { channel, owners, status: None, is_indexed: false }
+        Self { channel, owners, status: None }
     }
 
     /// Returns up to `limit` deliveries behind `after`, and the cursor of the next page. The list ends only if there is

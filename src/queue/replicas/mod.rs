@@ -74,11 +74,6 @@ pub(in crate::queue) struct SettingsMismatch<'a> {
 }
 
 impl Replicas {
-    /// A replica of 0.11.0. Its `release` cannot tell, because later builds have had the same number.
-    pub(crate) fn find_of_0_11(&self) -> Option<&Replica> {
-        self.0.iter().find(|replica| replica.channels.values().any(|service| service.revision.is_none()))
-    }
-
     /// Iterates over them, the oldest first.
     pub fn iter(&self) -> impl Iterator<Item = &Replica> {
         self.0.iter()

@@ -3,11 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use postrider::channels::scim::{ChangeMethod, DestinationSettings, Destinations};
-use postrider::identity::ReferenceDirectory;
+use postrider::channels::scim::{ChangeMethod, DestinationSettings};
 use postrider::internal::diagnosis::read_status;
-use postrider::queue::Operator;
-use postrider::receivers::{self, AccessChange, ReceiverError};
+use postrider::receivers::{AccessChange, ReceiverError};
 use serde_json::json;
 
 use crate::scim::fixture::SOON;
@@ -47,10 +45,6 @@ fn is_active(site: &Site, name: &str) -> bool {
 /// The requests since the last look.
 fn heard(site: &Site) -> String {
     site.front.requests().iter().map(|request| format!("{} {}\n", request.line(), request.body)).collect()
-}
-
-async fn oldest_migration(site: &Site) -> i64 {
-    site.world.database.scalar("select oldest_migration::bigint from postrider.compatibility").await
 }
 
 fn with_groups(groups: &[&str], confirmed: AccessChange) -> DestinationSettings {
@@ -319,32 +313,6 @@ async fn a_group_and_its_members_from_rust_are_assigned_by_the_uuid() {
     site.world.deliver().await;
     assert!(site.mock.resources("Users").is_empty());
     assert!(site.world.rows().await.iter().all(|row| row.subject != Some(gus.to_string())));
-}
-
-#[tokio::test]
-async fn release_0_11_cannot_run_beside_an_assignment() {
-    let site = two_tenants().await;
-    assert!(oldest_migration(&site).await > 59);
-    site.world.assign(site.destination, &[]).await;
-    assert_eq!(oldest_migration(&site).await, 59);
-
-    let subsystem = site.world.start_over(Arc::new(ReferenceDirectory)).await;
-    let old = "insert into postrider.replicas (id, release, channels, started_at, seen_at)
-               values ('old', '0.11.0', '{\"email\": {}}', now(), now() + interval '1 hour')";
-    site.world.database.execute(old).await;
-    let settings = with_groups(&["acme"], AccessChange::new(9, 9));
-    let refusal = site.world.change_destination(site.destination, settings.clone()).await.unwrap_err();
-    assert!(refusal.to_string().contains("the replica old runs release 0.11.0"), "{refusal}");
-
-    site.world.database.execute("delete from postrider.replicas where id = 'old'").await;
-    site.world.change_destination(site.destination, settings).await.unwrap();
-    subsystem.shut_down().await;
-    assert!(oldest_migration(&site).await > 59);
-
-    let connection = &mut site.world.database.connect().await;
-    let receiver = receivers::get(&Destinations, connection, &site.destination.to_string()).await.unwrap().unwrap();
-    receivers::remove(&Destinations, connection, &receiver, &Operator::new("olga").unwrap()).await.unwrap();
-    assert_eq!(oldest_migration(&site).await, 59);
 }
 
 #[tokio::test]

@@ -366,27 +366,6 @@ async fn what_an_earlier_release_recorded_keeps_its_place_among_the_others() {
 
 /// If its end counted twice, the key would let two changes go at once, and an enabling could overtake a disabling.
 #[tokio::test]
-async fn a_failure_that_the_last_release_has_detached_ends_only_once() {
-    let site = Imitated::new(PLAIN).await;
-    site.world.database.execute("select postrider.put_account('7', 'ida', null)").await;
-    site.world.database.execute(RENAME).await;
-
-    let fail_and_detach = "
-        begin;
-        update postrider.deliveries set status = 'failed', last_error = '400' where ordinal = 1;
-        update postrider.deliveries set ordering_key = null, ordinal = null where ordinal = 1;
-        update postrider.delivery_orderings set unfinished = unfinished - 1;
-        update postrider.deliveries set claimable = true where ordinal = 2;
-        commit";
-    site.world.database.execute(fail_and_detach).await;
-    assert_eq!(site.world.database.scalar::<i64>("select count(*) from postrider.delivery_releases").await, 0);
-
-    site.world.deliver().await;
-    assert_eq!(site.mock.named("eve")["active"], true);
-    assert_keys_are_sound(&site.world).await;
-}
-
-#[tokio::test]
 async fn a_failure_that_is_cancelled_before_its_commit_ends_only_once() {
     let site = Imitated::new(PLAIN).await;
     site.world.database.execute("select postrider.put_account('7', 'ida', null)").await;

@@ -15,13 +15,7 @@ use crate::channels::scim::other_directory::has_host_directory;
 use crate::channels::scim::receivers::DestinationSettings;
 use crate::identity::directory::ids::DestinationId;
 use crate::queue::pooler::statement;
-use crate::queue::replicas;
 use crate::receivers::{AccessChange, ReceiverError};
-
-/// The newest queue migration of 0.11.0, which knows no assignments.
-const MIGRATION_BEFORE_ASSIGNMENTS: i64 = 59;
-/// A queue migration that only the releases with assignments have.
-const MIGRATION_WITH_ASSIGNMENTS: i64 = 66;
 
 /// The subjects that a destination should get.
 pub(in crate::channels::scim) enum Assignment {
@@ -38,19 +32,15 @@ impl Assignment {
         transaction: &mut PgConnection,
         settings: &DestinationSettings,
     ) -> Result<Option<Self>, ReceiverError> {
-        let assignment = match (&settings.groups, settings.everyone) {
-            (None, false) => return Ok(None),
-            (None, true) => Self::Everyone,
-            (Some(_), true) => return Err(invalid_groups("a destination gets either these groups or everyone")),
+        match (&settings.groups, settings.everyone) {
+            (None, false) => Ok(None),
+            (None, true) => Ok(Some(Self::Everyone)),
+            (Some(_), true) => Err(invalid_groups("a destination gets either these groups or everyone")),
             (Some(groups), false) => {
                 check_senders(transaction).await?;
-                find_groups(transaction, groups).await?
+                find_groups(transaction, groups).await.map(Some)
             }
-        };
-
-        // The update of this row must not wait once the table is locked.
-        statement::query("select from postrider.compatibility for no key update").execute(transaction).await?;
-        Ok(Some(assignment))
+        }
     }
 
     /// Assigns a destination that the caller has just added. Like any new one, it gets what exists from a sync.
@@ -71,8 +61,8 @@ impl Assignment {
                      on conflict (destination_id, group_id) do update set group_created_at = excluded.group_created_at)
              update postrider_identity.scim_destinations d set is_assigned = $4 where d.id = $1",
         );
-        store.bind(id).bind(groups).bind(external_ids).bind(self.groups().is_some()).execute(&mut *transaction).await?;
-        update_compatibility(transaction).await
+        let store = store.bind(id).bind(groups).bind(external_ids).bind(self.groups().is_some());
+        store.execute(transaction).await.map(drop)
     }
 
     /// Replaces the assignment of an existing destination, unless that changes more access than is `confirmed`.
@@ -84,8 +74,7 @@ impl Assignment {
     ) -> Result<(), ReceiverError> {
         let present = read_groups(transaction, id).await?.map(BTreeSet::from_iter);
         if present == self.groups().map(|(_, external_ids)| BTreeSet::from_iter(external_ids.to_vec())) {
-            // A move by logical replication leaves `compatibility` behind, and this call repairs it.
-            return Ok(update_compatibility(transaction).await?);
+            return Ok(());
         }
 
         if self.groups().is_none() || has_links(transaction, id).await? {
@@ -176,10 +165,6 @@ async fn find_groups(connection: &mut PgConnection, external_ids: &[String]) -> 
 
 /// Refuses an assignment that a sender would not obey.
 async fn check_senders(connection: &mut PgConnection) -> Result<(), ReceiverError> {
-    if let Some(replica) = replicas(connection).await?.find_of_0_11() {
-        let why = format!("the replica {} runs release 0.11.0, which would send everyone", replica.id);
-        return Err(ReceiverError::refused_with_hint(why, "upgrade all replicas before you assign groups"));
-    }
     if has_host_directory(connection).await? {
         return Err(ReceiverError::refused_with_hint(
             "a service provisions from its own directory, so Postrider has no groups to assign",
@@ -187,16 +172,4 @@ async fn check_senders(connection: &mut PgConnection) -> Result<(), ReceiverErro
         ));
     }
     Ok(())
-}
-
-/// Keeps 0.11.0 from starting for as long as a destination is assigned. Any other value is that of a later release, and
-/// stays.
-pub(in crate::channels::scim) async fn update_compatibility(transaction: &mut PgConnection) -> Result<(), sqlx::Error> {
-    let update = statement::query(
-        "update postrider.compatibility
-            set oldest_migration = case when exists (select from postrider_identity.scim_destinations d where d.is_assigned)
-                                        then $2 else $1 end
-          where oldest_migration in ($1, $2)",
-    );
-    update.bind(MIGRATION_BEFORE_ASSIGNMENTS).bind(MIGRATION_WITH_ASSIGNMENTS).execute(transaction).await.map(drop)
 }
