@@ -12,7 +12,8 @@ const FUNCTIONS: &str = "
      where pronamespace::regnamespace::text like 'postrider%' and prorettype <> 'trigger'::regtype";
 
 /// The defaults that were changed on purpose: a part of a released signature, and what it is today.
-const NEW_DEFAULTS: [(&str, &str); 0] = [];
+const NEW_DEFAULTS: [(&str, &str); 1] =
+    [("user_name text, address text DEFAULT NULL::text", "user_name text, address text DEFAULT '<unchanged>'::text")];
 
 /// A running statement reads a function's new text in its old language.
 const IN_ANOTHER_LANGUAGE: &str =
