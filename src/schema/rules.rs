@@ -25,8 +25,8 @@ const SNAPSHOT_TABLES_SQL: &str = "
       from pg_class c
      where c.relkind = 'r' and c.relnamespace::regnamespace::text like 'postrider%'";
 
-/// `compatibility` has one row, which no login uses. No login locks the rows of holds, lanes, postponed ends or
-/// destinations.
+/// `compatibility` has one row, which no login uses. No login locks the rows of holds, lanes, postponed ends,
+/// destinations or noted SCIM creations.
 const BROKEN_RULES_SQL: &str = "
     with locks as (
         select b.name, b.is_locked, l.mode
@@ -46,7 +46,8 @@ const BROKEN_RULES_SQL: &str = "
      union
     select 'locks rows of ' || name from locks
      where mode in ('RowShareLock', 'RowExclusiveLock')
-       and name not in ('compatibility', 'delivery_holds', 'delivery_lanes', 'delivery_releases') and name not like '%destinations'
+       and name not in ('compatibility', 'delivery_holds', 'delivery_lanes', 'delivery_releases', 'scim_creations')
+       and name not like '%destinations'
      union
     select 'sets lock_timeout' from before where lock_timeout <> current_setting('lock_timeout')
      order by 1";
@@ -99,6 +100,9 @@ async fn no_migration_holds_up_logins() {
     let server = PrivatePostgres::start_blocking(options).unwrap();
     let connection = &mut PgConnection::connect(&server.url("postgres")).await.unwrap();
     execute_sql(connection, "create schema postrider").await;
+    // Identity migration 24 reads the list that `migrate` keeps.
+    execute_sql(connection, "create table postrider.identity_migrations (version bigint, installed_on timestamptz)")
+        .await;
     let mut broken = Vec::new();
     let mut of_harmful = Vec::new();
     for part in [&QUEUE_SCHEMA, &IDENTITY_SCHEMA] {

@@ -107,7 +107,7 @@ impl Provisioner<'_> {
             // The holder may be the result of an earlier attempt whose response was lost. If the list is too slow or
             // keeps failing, a real conflict is retried until the delivery expires.
             (NameHolder::Unknown, None)
-                if self.peer.quirks().ignores_external_ids && self.find_first_post(content).await?.is_some() =>
+                if self.peer.quirks().ignores_external_ids && self.read_unanswered_posts(content).await?.is_some() =>
             {
                 return match self.peer.find_in_list(content.subject, content.external_id()).await {
                     Ok(None) | Err(Outcome::Failed { .. }) => Err(refusal),
@@ -263,14 +263,6 @@ impl Provisioner<'_> {
         reading.await.map_err(read_error_outcome)
     }
 
-    /// The earliest time at which a POST without an answer may have created the subject's resource. A replica of the
-    /// last release notes none, so each retry counts too.
-    async fn find_first_post(&mut self, content: &DesiredResource) -> StepResult<Option<i64>> {
-        let noted = self.read_last_post(content).await?;
-        let recorded = self.is_retry().then(|| self.clock.now().saturating_sub_unsigned(self.lease.age.as_secs()));
-        Ok(noted.into_iter().chain(recorded).min())
-    }
-
     /// Whether a resource with the subject's name is the subject's own, or the result of an earlier creation.
     async fn can_adopt(&mut self, content: &DesiredResource, found: &FoundResource) -> StepResult<bool> {
         let theirs = found.external_id.as_deref();
@@ -282,7 +274,7 @@ impl Provisioner<'_> {
             if self.created == Some(content.subject) {
                 return Ok(true);
             }
-            let first_post = self.find_first_post(content).await?;
+            let first_post = self.read_unanswered_posts(content).await?.map(|posts| posts.first_at);
             let is_new =
                 first_post.zip(found.created).is_some_and(|(sent, made)| made.timestamp() >= sent - MAX_CLOCK_SKEW);
             is_own |= is_new && found.emails.is_empty();

@@ -24,6 +24,12 @@ use crate::identity::directory::ids::DestinationId;
 use crate::model::error_kinds::{KindTrait, WAITING_FOR_EVIDENCE, WAITING_FOR_NAME};
 use crate::queue::sql::attempt_field;
 
+/// The times of the POSTs that may have created a subject's resource, in seconds since the epoch.
+pub(super) struct UnansweredPosts {
+    pub(super) first_at: i64,
+    last_at: i64,
+}
+
 /// Notes that a read has missed the resource of `subject`. It may only have been too new for that read.
 pub(super) async fn note_possible_creation(
     connection: &mut PgConnection,
@@ -163,20 +169,26 @@ impl Provisioner<'_> {
         Ok((response, earlier_post))
     }
 
-    /// Reads the time of the last POST without an answer, and notes whether its user is to lose access.
-    pub(super) async fn read_last_post(&mut self, desired: &DesiredResource) -> StepResult<Option<i64>> {
+    /// Reads the POSTs without an answer, and notes whether their user is to lose access.
+    pub(super) async fn read_unanswered_posts(
+        &mut self,
+        desired: &DesiredResource,
+    ) -> StepResult<Option<UnansweredPosts>> {
         let read = sqlx::query_as(
             "with noted as (
                  update postrider_identity.scim_creations c set keeps_access = $3
                   where c.destination_id = $1 and c.subject = $2
-              returning c.sent_at)
-             select extract(epoch from now())::bigint, (select extract(epoch from noted.sent_at)::bigint from noted)",
+              returning c.first_sent_at, c.sent_at)
+             select extract(epoch from now())::bigint,
+                    (select extract(epoch from noted.first_sent_at)::bigint from noted),
+                    (select extract(epoch from noted.sent_at)::bigint from noted)",
         );
         let read = read.bind(self.destination.id).bind(desired.subject.id()).bind(desired.needs_no_resource());
         let reading = self.reads.with_own_statements(async |connection| read.fetch_one(connection).await);
-        let (now, sent_at): (i64, Option<i64>) = reading.await.map_err(read_error_outcome)?;
+        let (now, first_at, last_at): (i64, Option<i64>, Option<i64>) = reading.await.map_err(read_error_outcome)?;
+
         self.clock = Clock::at(now);
-        Ok(sent_at)
+        Ok(first_at.zip(last_at).map(|(first_at, last_at)| UnansweredPosts { first_at, last_at }))
     }
 
     async fn reset_last_post(&self, subject: Subject, sent_at: Option<i64>) -> StepResult<()> {
@@ -235,7 +247,7 @@ impl Provisioner<'_> {
 
     /// Links the resource of a disabled user or a removed subject, if the destination has one.
     async fn find_to_revoke(&mut self, desired: &DesiredResource) -> StepResult<Option<usize>> {
-        let last_post = self.read_last_post(desired).await?;
+        let last_post = self.read_unanswered_posts(desired).await?.map(|posts| posts.last_at);
         if last_post.is_none() && !self.may_search_for(desired).await? {
             return Ok(None);
         }
@@ -310,7 +322,7 @@ impl Provisioner<'_> {
     /// Links a resource that exists already. All its attributes are unknown.
     async fn adopt(&mut self, desired: &DesiredResource, found: FoundResource) -> StepResult<usize> {
         // This sets the clock.
-        self.read_last_post(desired).await?;
+        self.read_unanswered_posts(desired).await?;
         let mut link = ResourceLink::with_unknown_content(found.id.clone(), found.etag.clone());
 
         match found.external_id.as_deref() {

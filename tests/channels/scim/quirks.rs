@@ -16,7 +16,8 @@ use tokio::time::timeout;
 use crate::scim::fixture::{Imitated, SOON, ScimFixture};
 use crate::scim::front::{Behind, Lost, Request};
 use crate::scim::mock::{Answer, Mock, PLAIN, Profile};
-use crate::scim::played::{Played, attempt};
+use crate::scim::played::{NOTHING_FOUND, Played, attempt};
+use crate::scim::site::{Site, reply};
 use support::eventually;
 
 /// With this habit, a resource cannot be found again if its id is not known.
@@ -163,15 +164,17 @@ async fn a_group_of_someone_else_in_the_list_is_not_taken_for_a_creation_without
     }
 }
 
+/// Hides `externalId`, and shows when the result of a search was created.
+fn created(answer: &mut Answer, at: &str) {
+    remove_all(&mut answer.1, "externalId");
+    if let Some(found) = answer.1.pointer_mut("/Resources/0") {
+        found["meta"] = json!({ "created": at });
+    }
+}
+
 /// The account has no address, so only the time of the creation shows whose it is.
 #[tokio::test]
 async fn an_account_whose_creation_got_no_answer_is_linked_without_an_external_id_only_if_it_is_new() {
-    fn created(answer: &mut Answer, at: &str) {
-        remove_all(&mut answer.1, "externalId");
-        if let Some(found) = answer.1.pointer_mut("/Resources/0") {
-            found["meta"] = json!({ "created": at });
-        }
-    }
     let new = Profile { rewrites: |_, answer| created(answer, &chrono::Utc::now().to_rfc3339()), ..PLAIN };
     let old = Profile { rewrites: |_, answer| created(answer, "2020-01-01T00:00:00Z"), ..PLAIN };
     for (profile, end) in [(new, "succeeded"), (old, "failed 409")] {
@@ -186,6 +189,56 @@ async fn an_account_whose_creation_got_no_answer_is_linked_without_an_external_i
         assert_eq!((world.ends().await, front.faults_left()), (vec![end.to_owned()], 0));
         subsystem.shut_down().await;
     }
+}
+
+/// The destination has a user `ada` without an address. A change of the host's own `ada` waits, who has none either.
+async fn with_namesakes(profile: Profile) -> Site {
+    let site = Site::new(profile).await;
+    site.mock.put("Users", &json!({ "userName": "ada" }));
+    site.world.database.execute("select postrider.put_account('7', 'ada', null)").await;
+    site
+}
+
+#[tokio::test]
+async fn a_retry_links_no_new_stranger_if_no_creation_was_sent() {
+    let profile = Profile { rewrites: |_, answer| created(answer, &chrono::Utc::now().to_rfc3339()), ..PLAIN };
+    let site = with_namesakes(profile).await;
+    let mut failures = 0..1;
+    site.take_up(move |_, _| failures.next().map(|_| reply("503 Service Unavailable", "")));
+
+    site.deliver().await;
+
+    assert_eq!(site.world.ends().await, ["failed 409"]);
+    assert_eq!(site.world.database.scalar::<i64>("select count(*) from postrider_identity.scim_links").await, 0);
+}
+
+#[tokio::test]
+async fn a_second_creation_without_an_answer_does_not_hide_the_result_of_the_first() {
+    fn half_an_hour_ago() -> String {
+        (chrono::Utc::now() - chrono::TimeDelta::minutes(30)).to_rfc3339()
+    }
+    let site = with_namesakes(Profile { rewrites: |_, answer| created(answer, &half_an_hour_ago()), ..PLAIN }).await;
+    let first_post = "
+        insert into postrider_identity.scim_creations (destination_id, subject, sent_at, first_sent_at)
+        select d.id, postrider.account_id('7'), now() - interval '1 hour', now() - interval '1 hour'
+          from postrider_identity.scim_destinations d";
+    site.world.database.execute(first_post).await;
+
+    // No search shows her until the second POST has lost its answer too.
+    let mut was_posted = false;
+    site.take_up(move |request, _| match request.method.as_str() {
+        _ if was_posted => None,
+        "POST" => {
+            was_posted = true;
+            Some(reply("502 Bad Gateway", ""))
+        }
+        _ => Some(reply("200 OK", NOTHING_FOUND)),
+    });
+
+    site.deliver().await;
+
+    assert_eq!(site.world.ends().await, ["succeeded"]);
+    assert_eq!(site.mock.resources("Users").len(), 1);
 }
 
 #[tokio::test]

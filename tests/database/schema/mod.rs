@@ -12,4 +12,5 @@ mod overview;
 mod ownership;
 mod released;
 mod rules;
+mod scim_creations;
 mod script;
