@@ -1,12 +1,10 @@
--- Trigger after a mail or a simple message has succeeded, or after a sealed one has ended in any way. Erases its content, unless it
--- has failed before its maximum age: an operator can still retry that one, so erase_overdue erases it later.
+-- Trigger after a mail or a simple message has succeeded, or has ended otherwise with a maximum age of its own. Erases its content,
+-- sealed or not. An operator can still retry it until that age, so erase_overdue erases it then.
 create or replace function postrider.erase_sealed_body() returns trigger
     language plpgsql set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
     set timezone = 'UTC'
 as $$
-declare
-    kept_until timestamptz;
 begin
     if new.erased_at is not null then
         -- success.sql has erased the payload in its own update, and has left only the body.
@@ -14,12 +12,10 @@ begin
         return null;
     end if;
 
-    if new.status = 'failed' and new.last_error is distinct from 'expired' then
-        kept_until := least(new.expires_at, old.status_since + coalesce(
-            (select c.max_age from postrider.channels c where c.name = new.channel), postrider.built_in_max_age(new.channel)));
-    end if;
-    if kept_until > pg_catalog.statement_timestamp() then
-        insert into postrider.erasures (due_at, delivery) values (kept_until, new.id)
+    if new.status <> 'succeeded' and new.expires_at > statement_timestamp() then
+        -- The entry must not outlive a deleted delivery by years, so erase_overdue renews it.
+        insert into postrider.erasures (due_at, delivery)
+        values (least(new.expires_at, statement_timestamp() + interval '720 hours'), new.id)
             on conflict (delivery) do update set due_at = excluded.due_at;
     else
         perform postrider.erase_secret(new.id);

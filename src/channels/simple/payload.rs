@@ -8,7 +8,7 @@ use crate::keys::seal_key::{DecryptError, SealKey};
 use crate::keys::signing::CryptographyFailed;
 
 /// The member that tells a simple message from the payload of any other channel. `postrider.erase` and the trigger that
-/// erases sealed content look for it too.
+/// erases content look for it too.
 pub(crate) const MARKER_FIELD: &str = "postrider_simple";
 const VERSION: u32 = 1;
 

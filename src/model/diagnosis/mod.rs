@@ -266,7 +266,7 @@ impl Diagnosis {
                 "A cancel ends this warning, and a retry by its id would still send it.",
             ),
             ObsoleteReason::Erased => {
-                ("Its sealed content is erased, so the person must ask again.", "A cancel ends this warning.")
+                ("Its content is erased, so the person must ask again.", "A cancel ends this warning.")
             }
         };
         let mut diagnosis = Self {

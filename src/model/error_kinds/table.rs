@@ -224,7 +224,7 @@ channel_kinds! {
     BROKEN_SEAL = "broken_seal" in [Mail]: Service [],
         "the content, sender or recipients of the mail are not those that were sealed";
     ERASED = "erased" in [Mail]: Service [],
-        "the sealed content of the mail was erased";
+        "the content of the mail was erased";
 
     // All built-in channels.
     REPLICA_OVERLOADED = "replica_overloaded" in [Mail, Logout, Ssf, Scim, Webhook]: Service [AnyMessage],

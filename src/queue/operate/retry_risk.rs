@@ -18,7 +18,7 @@ use crate::queue::sql::was_cancelled_by_postrider;
 const ERASED: Rule = Rule {
     name: "erased",
     title: "Erased",
-    why: "Their sealed content is gone, so your service must record them again.",
+    why: "Their content is gone, so your service must record them again.",
     condition: "d.erased_at is not null",
     check: None,
 };

@@ -118,7 +118,7 @@ fn refusal_message(status: Status, ordered: bool, wish: &str) -> String {
     let operation = Operation::parse(wish);
     match status {
         _ if operation == Some(Operation::RetryErased) => {
-            "cannot be retried, because its sealed content was erased: record it again".to_owned()
+            "cannot be retried, because its content was erased: record it again".to_owned()
         }
         _ if operation == Some(Operation::RetryHandedOver) => {
             "cannot be retried, because its endpoint has another customer than its subject: record it again".to_owned()

@@ -10,13 +10,6 @@ use super::Criteria;
 use crate::queue::operate::retry_risk::{HELD, RetryRisk};
 use crate::queue::{BulkAction, BulkPlanner, Plan, Remark, Rule};
 
-const SEALED: Rule = Rule {
-    name: "sealed",
-    title: "Sealed mail",
-    why: "The cancel erases its content, so it cannot be retried afterwards.",
-    condition: "d.channel in ('email', 'announcement') and d.payload -> 'message' ? 'sealed'",
-    check: None,
-};
 const ORDERED: Rule = Rule {
     name: "ordered",
     title: "With an ordering key",
@@ -110,7 +103,7 @@ impl PlanRequest<'_> {
                 planner
             }
             BulkAction::Cancel => {
-                let warning_rules = vec![SEALED, ORDERED, ACCESS];
+                let warning_rules = vec![ORDERED, ACCESS];
                 BulkPlanner { action, statuses, exclusion_rules: Vec::new(), warning_rules, time_budget }
             }
         }

@@ -116,7 +116,7 @@ async fn build_page(context: &RequestContext, id: &str) -> Result<Value, PageErr
         "can_cancel": matches!(status, Some(Status::Pending | Status::Failed)),
         "under_way": row.leased_until.is_some_and(|until| until > now),
         "ordered": is_ordered,
-        "sealed": payload.withheld == Some(Withheld::Sealed),
+        "erased": details.is_erased,
         "held": is_receiver_held,
         "announcement": announcement_id,
         "done": done,

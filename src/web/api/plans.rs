@@ -136,7 +136,7 @@ struct PlanPart {
 #[derive(Serialize, ToSchema)]
 struct PlanRemark {
     /// `replaced`, `ended`, `expired`, `bounced`, `erased`, `out_of_order`, `former_customer`, `status`,
-    /// `held`, `sealed`, `ordered` or `access`.
+    /// `held`, `ordered` or `access`.
     reason: &'static str,
     deliveries: usize,
     /// The reason in words.

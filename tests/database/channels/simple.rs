@@ -210,6 +210,29 @@ async fn a_clear_message_is_not_shown_to_operators_and_only_its_success_erases_i
 }
 
 #[tokio::test]
+async fn a_failed_message_keeps_its_content_and_needs_its_key_until_its_own_max_age() {
+    for is_sealed in [true, false] {
+        let world = SimpleChannelFixture::start(if is_sealed { |_| {} } else { |settings| settings.seal_keys.clear() });
+        let world = world.await;
+        let kept = world.send(Sms { status: 400, ..sms() }).await;
+        let code = world.send(Sms { status: 400, max_age: Some(Duration::from_secs(600)), ..sms() }).await;
+        world.until(kept, "status = 'failed'").await;
+        world.until(code, "status = 'failed' and erased_at is null").await;
+
+        let later = "update postrider.deliveries set expires_at = expires_at - interval '2 days';
+                     update postrider.erasures set due_at = due_at - interval '2 days';
+                     select postrider.erase_overdue(9);
+                     update postrider.deliveries set status = 'cancelled'";
+        world.database.execute(later).await;
+        world.until(code, "erased_at is not null").await;
+        world.until(kept, "erased_at is null").await;
+        let needed = needed_keys(&mut world.database.connect().await).await.unwrap();
+        assert_eq!(needed.iter().map(|key| key.retryable).sum::<i64>(), i64::from(is_sealed));
+        world.post.shut_down().await;
+    }
+}
+
+#[tokio::test]
 async fn a_message_waits_for_a_key_that_was_removed_too_early_and_doctor_finds_it() {
     let mut world = SimpleChannelFixture::start(|settings| settings.send = false).await;
     let old_key = world.settings.seal_keys.remove(0);
@@ -389,7 +412,7 @@ async fn a_message_replaces_only_the_waiting_one_with_its_account_and_key() {
     world.send(waiting("7", "notice")).await;
 
     let new = world.send(Sms { status: 200, ..waiting("7", "code") }).await;
-    world.until(old, "status = 'cancelled' and last_error = 'superseded' and erased_at is not null").await;
+    world.until(old, "status = 'cancelled' and last_error = 'superseded' and erased_at is null").await;
     world.until(new, "status = 'succeeded'").await;
     assert_eq!(
         world.database.scalar::<i64>("select count(*) from postrider.deliveries where status = 'pending'").await,

@@ -99,3 +99,28 @@ async fn doctor_finds_the_old_key_of_a_reminder_between_newer_ones() {
     let found = doctor(&database, &[("POSTRIDER_SEAL_KEY", &new_text)], "seal keys").await.concat();
     assert!(found.contains(&old.id()), "{found}");
 }
+
+#[tokio::test]
+async fn doctor_says_which_old_keys_failed_and_cancelled_mail_still_needs() {
+    let [(new_text, _), (old_text, old), (unused_text, unused)] = [0x7c, 0x8a, 0x9b].map(secret);
+    let database = support::database().await;
+    // The expired codes come first and last, and are erased.
+    for (key, max_age, count) in [(&unused, Some("1 ms"), 600), (&old, None, 1), (&unused, Some("1 ms"), 600)] {
+        let mails = "select postrider.send_mail('{bob@rcpt.example}', sealed => $1, max_age => $2::interval)
+                       from generate_series(1, $3)";
+        let sealed = key.seal(None, &["bob@rcpt.example".into()], b"J{}").unwrap();
+        sqlx::query(mails).bind(sealed).bind(max_age).bind(count).execute(database.pool()).await.unwrap();
+    }
+
+    let all = format!("{new_text},{old_text},{unused_text}");
+    for status in ["failed", "cancelled"] {
+        database.execute(&format!("update postrider.deliveries set status = '{status}'")).await;
+        let found = doctor(&database, &[("POSTRIDER_SEAL_KEY", &all)], "seal keys").await.concat();
+        let needed = format!("pass the key {} is still needed, for at least 0 waiting and 1 failed", old.id());
+        assert!(found.starts_with(&needed), "{found}");
+        assert!(found.contains(&format!("no message was found that needs the key {}", unused.id())), "{found}");
+
+        let found = doctor(&database, &[("POSTRIDER_SEAL_KEY", &new_text)], "seal keys").await.concat();
+        assert!(found.starts_with("warn") && found.contains(&old.id()) && !found.contains(&unused.id()), "{found}");
+    }
+}

@@ -1,5 +1,6 @@
-//! The content of a mail is erased when it succeeds. These tests store outcomes as a replica of any release does, with
-//! a plain update. `queue::outcome::success` compares that with the statement that erases by itself.
+//! The content of a mail is erased when it succeeds, or when its own maximum age has passed. These tests store outcomes
+//! as a replica of any release does, with a plain update. `queue::outcome::success` compares that with the statement
+//! that erases by itself.
 
 use serde_json::{Value, json};
 
@@ -20,11 +21,15 @@ const MAILS: &str = r#"
                                mime => convert_to(E'Message-ID: <8@shop.example>\n\n' || repeat(E'SECRET\n', 1000), 'UTF8'));
     select postrider.send_email('ada@rcpt.example', 'address_added', '{"handle": "SECRET", "page": "https://id.example"}')"#;
 
+const SEALED_MAILS: &str = r"
+    select postrider.send_mail('{ada@rcpt.example}', sealed => '\x01' || repeat('x', size)::bytea)
+      from unnest('{100,5000}'::integer[]) as size";
+
 const CONTENTS: &str = "
     select count(*)
       from postrider.deliveries d
       left join postrider.bodies b on b.id = d.event_id
-     where strpos(d.payload::text, 'SECRET') > 0 or d.payload -> 'message' ? 'mime' or b.id is not null";
+     where strpos(d.payload::text, 'SECRET') > 0 or d.payload -> 'message' ?| '{mime,sealed}' or b.id is not null";
 
 async fn end(database: &TestDatabase, status: &str, condition: &str) {
     database.execute(&format!("update postrider.deliveries set status = '{status}' where {condition}")).await;
@@ -57,16 +62,47 @@ async fn a_success_erases_every_kind_of_content_and_keeps_what_searches_need() {
     assert_eq!(database.scalar::<Value>(kept).await, expected);
 }
 
+/// Runs the cleanup's erasure as if each of its entries were due.
+async fn erase_overdue(database: &TestDatabase) {
+    database.execute("update postrider.erasures set due_at = '-infinity'; select postrider.erase_overdue(99)").await;
+}
+
 #[tokio::test]
-async fn clear_mail_that_has_failed_or_was_cancelled_keeps_its_content_for_a_retry() {
+async fn mail_without_a_max_age_of_its_own_keeps_its_content_for_a_retry_sealed_or_not() {
     let database = support::database().await;
-    database.execute(MAILS).await;
+    database.execute(&format!("{MAILS}; {SEALED_MAILS}; update postrider.deliveries set last_error = 'expired'")).await;
     for status in ["failed", "pending", "cancelled"] {
         end(&database, status, "true").await;
-        database
-            .execute("update postrider.erasures set due_at = '-infinity'; select postrider.erase_overdue(99)")
-            .await;
-        assert_eq!(database.scalar::<i64>(CONTENTS).await, 9, "{status}");
+        // 0.12.0 made such entries for the maximum age of the channel.
+        database.execute("insert into postrider.erasures select now(), id from postrider.deliveries").await;
+        erase_overdue(&database).await;
+        assert_eq!(database.scalar::<i64>(CONTENTS).await, 11, "{status}");
+        assert_eq!(database.scalar::<i64>("select count(*) from postrider.erasures").await, 0, "{status}");
+    }
+}
+
+#[tokio::test]
+async fn mail_that_has_ended_loses_its_content_at_its_own_max_age_sealed_or_not() {
+    for (status, ends_in_time) in [("failed", true), ("failed", false), ("cancelled", true), ("cancelled", false)] {
+        let database = support::database().await;
+        let expire_in =
+            |time: &str| format!("update postrider.deliveries set expires_at = now() + interval '{time}'");
+        database.execute(&format!("{MAILS}; {SEALED_MAILS}; {}", expire_in("50 years"))).await;
+        if ends_in_time {
+            end(&database, status, "true").await;
+            erase_overdue(&database).await;
+            assert_eq!(database.scalar::<i64>(CONTENTS).await, 11, "{status}");
+            let renewed = "select count(*) from postrider.erasures where due_at - now() between '29 days' and '31 days'";
+            assert_eq!(database.scalar::<i64>(renewed).await, 11, "{status}");
+        }
+
+        database.execute(&expire_in("-1 second")).await;
+        if ends_in_time {
+            erase_overdue(&database).await;
+        } else {
+            end(&database, status, "true").await;
+        }
+        assert_eq!(database.scalar::<i64>(CONTENTS).await, 0, "{status} {ends_in_time}");
     }
 }
 

@@ -199,9 +199,7 @@ async fn an_attachment_arrives_and_a_recipients_name_does_not() -> Done {
 
 #[tokio::test]
 async fn a_reminder_is_cancelled_once_and_retried() -> Done {
-    let mut host = Host::new().await;
-    // A cancel erases sealed content.
-    host.settings.seal_keys.clear();
+    let host = Host::new().await;
     let (post, tx) = &mut host.start().await;
     let id = blocks::remind::remind(post, tx, ADA).await?;
     assert_eq!(status_of(tx, id).await?.unwrap(), "pending");

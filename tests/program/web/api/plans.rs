@@ -567,7 +567,7 @@ async fn a_retry_of_one_replaced_code_asks_first_but_a_script_is_only_warned() {
 }
 
 #[tokio::test]
-async fn a_cancel_warns_of_sealed_mail_and_of_ordering_keys() {
+async fn a_cancel_warns_of_ordering_keys_and_not_of_sealed_mail() {
     let desk = Desk::new().await;
     desk.fail(
         r#"values ('sealed', '451', '{"message": {"sealed": "x"}}', null, null), ('plain', '451', '{}', null, null)"#,
@@ -579,19 +579,15 @@ async fn a_cancel_warns_of_sealed_mail_and_of_ordering_keys() {
     for way in WAYS {
         let Asked { count, text, .. } = desk.ask(way, "cancel", ("channel", "email"), &[]).await;
         let told = match way {
-            Way::Api => [
-                r#""deliveries":1,"meaning":"The cancel erases"#,
-                r#""deliveries":2,"meaning":"They cannot be retried"#,
-            ],
-            _ => ["Sealed mail: 1.", "With an ordering key: 2."],
+            Way::Api => r#""deliveries":2,"meaning":"They cannot be retried"#,
+            _ => "With an ordering key: 2.",
         };
-        assert!(count == 4 && told.iter().all(|words| text.contains(words)), "{way:?}: {text}");
+        assert!(count == 4 && text.contains(told) && !text.contains("erases"), "{way:?}: {text}");
     }
     let sealed = desk.site.sql("select id from postrider.deliveries where owner = 'sealed'").await;
-    assert!(
-        desk.replicas[0].get(&format!("/admin/deliveries/{sealed}")).await.2.contains("cannot be retried afterwards")
-    );
-    assert!(desk.site.run(&["deliveries", "cancel", &sealed]).await.stderr.contains("content is erased"));
+    assert!(desk.replicas[0].get(&format!("/admin/deliveries/{sealed}")).await.2.contains("can still retry it"));
+    desk.site.run(&["deliveries", "cancel", &sealed]).await.ok();
+    desk.site.run(&["deliveries", "retry", &sealed]).await.ok();
 }
 
 #[tokio::test]

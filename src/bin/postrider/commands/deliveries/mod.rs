@@ -86,8 +86,7 @@ pub(crate) enum DeliveriesCommand {
         #[command(flatten)]
         doubtful: RetryKindArguments,
     },
-    /// Cancel pending or failed deliveries. Sealed mail and deliveries with an ordering key cannot be retried
-    /// afterwards.
+    /// Cancel pending or failed deliveries. Deliveries with an ordering key cannot be retried afterwards.
     ///
     /// An attempt in progress may still arrive.
     ///

@@ -1,6 +1,6 @@
 //! `postrider deliveries retry` and `cancel` of a single delivery.
 
-use postrider::internal::{Withheld, about, old_url_note, retry_warning};
+use postrider::internal::{old_url_note, retry_warning};
 use postrider::queue::{self, OperateError, Operator};
 use postrider_actors::DeliveryId;
 
@@ -42,8 +42,6 @@ pub(super) async fn cancel(
     by: &Operator,
 ) -> Result<String, Failure> {
     let before = queue::get(connection, id).await.map_err(query_failure("reading the delivery"))?;
-    let about = about(connection, id).await.map_err(query_failure("reading the delivery"))?;
-    let is_sealed = about.is_some_and(|about| about.withheld == Some(Withheld::Sealed));
     connection
         .run_with_retry(async |connection| queue::cancel(connection, id, by).await)
         .await
@@ -51,9 +49,6 @@ pub(super) async fn cancel(
     print_stderr(format!("cancelled delivery {id}, by {}", by.name()));
     if before.is_some_and(|row| row.leased_until.is_some()) {
         print_stderr("it was being sent and may still reach the receiver");
-    }
-    if is_sealed {
-        print_stderr("its sealed content is erased, so it cannot be retried");
     }
     Ok(String::new())
 }

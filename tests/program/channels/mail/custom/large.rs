@@ -75,6 +75,9 @@ async fn a_large_sealed_file_is_stored_once_and_erased_after_its_last_recipient(
 
     let cancel = "update postrider.deliveries set status = 'cancelled' where status = 'failed' returning status";
     post.database.scalar::<String>(cancel).await;
+    assert_eq!(post.database.scalar::<String>(BODIES).await, "1", "so it can after a cancel");
+
+    post.database.execute("update postrider.deliveries set status = 'succeeded' where status = 'cancelled'").await;
     assert_eq!(post.database.scalar::<String>(BODIES).await, "0");
 }
 

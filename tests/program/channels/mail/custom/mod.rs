@@ -298,7 +298,7 @@ async fn a_mail_that_cannot_be_made_names_its_cause() {
 }
 
 #[tokio::test]
-async fn a_sealed_body_is_erased_when_it_can_no_longer_be_sent() {
+async fn sealed_mail_can_be_retried_until_its_own_max_age() {
     let (database, (_, key)) = (support::granted_database().await, seal_key(1));
     let (connection, url) = (&mut database.connect().await, database.url());
     let mail = ["sent", "cancelled", "expired", "refused", "old", "waits"].into_iter();
@@ -312,20 +312,23 @@ async fn a_sealed_body_is_erased_when_it_can_no_longer_be_sent() {
                               ('refused', 'failed', '550'), ('old', 'failed', '550')) e (name, status, error)
                 where d.payload #>> '{message,address}' = e.name || '@rcpt.example'";
     sqlx::query(end).execute(&mut *connection).await.unwrap();
-    assert_eq!(database.scalar::<String>(kept).await, "old refused waits");
+    assert_eq!(database.scalar::<String>(kept).await, "cancelled expired old refused waits");
     let at_own_age = "select bool_and(e.due_at = d.expires_at)::text from postrider.erasures e join postrider.deliveries d on d.id = e.delivery";
     assert_eq!(database.scalar::<String>(at_own_age).await, "true");
 
-    let age = sqlx::query("update postrider.erasures set due_at = now() where delivery = $1::text::uuid");
+    let age = sqlx::query(
+        "with aged as (update postrider.deliveries set expires_at = now() where id = $1::text::uuid returning id)
+         update postrider.erasures set due_at = now() where delivery = (table aged)",
+    );
     age.bind(&ids[4]).execute(&mut *connection).await.unwrap();
     PgQueue::new(database.pool().clone()).clean_up(&Retention::default()).await.unwrap();
-    assert_eq!(database.scalar::<String>(kept).await, "refused waits");
-    run(&["deliveries", "retry", &ids[4], "--database-url", &url]).await.failed(5, &["sealed content was erased"]);
+    assert_eq!(database.scalar::<String>(kept).await, "cancelled expired refused waits");
+    run(&["deliveries", "retry", &ids[4], "--database-url", &url]).await.failed(5, &["content was erased"]);
     let retry = ["deliveries", "retry", "--channel", "email", "--include", "bounced", "--yes", "--database-url", &url];
     let retried = run(&retry).await;
-    assert!(retried.stderr.contains("left out: Erased: 2.") && retried.stdout == "retried 1 delivery\n", "{retried:?}");
+    assert!(retried.stderr.contains("left out: Erased: 1.") && retried.stdout == "retried 2 deliveries\n", "{retried:?}");
     run(&["deliveries", "cancel", "--channel", "email", "--yes", "--database-url", &url]).await.ok();
-    assert_eq!(database.scalar::<String>(&format!("select coalesce(({kept}), 'none')")).await, "none");
+    assert_eq!(database.scalar::<String>(kept).await, "cancelled expired refused waits");
 }
 
 #[tokio::test]
