@@ -1,6 +1,5 @@
--- Refuses a sender's domain or a template of the operator's that no running replica has. If none runs, the call cannot
--- know, and the mail waits for a replica that has it. Each send checks again. Only the HTTP API passes a sender, because its
--- caller sees the refusal.
+-- Refuses a sender's domain that no running replica has. If none runs, the call cannot know, and the mail waits for a replica
+-- that has it. Each send checks again. Only the HTTP API passes a sender, because its caller sees the refusal.
 --
 -- It also refuses fields that the template cannot render. It judges only their shape, because the fields of sealed mail
 -- come with their values blanked.
@@ -79,9 +78,8 @@ begin
      order by has_names desc, u.place nulls first
      limit 1;
     if not found then
-        raise exception 'postrider: there is no template %', template
-            using errcode = 'invalid_parameter_value',
-                  hint = '`postrider mail preview` lists the templates. Add your own to the folder of --mail-templates.';
+        -- The template may be deployed next. Frameworks hide the error of a reset, so its mail must wait instead.
+        return;
     end if;
     if not version.has_names then
         raise exception 'postrider: the template % needs the fields %', template, version.names

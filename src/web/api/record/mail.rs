@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use super::bounded::Bounded;
 use super::{AcceptedResponse, ApiContext, ApiError, RecordTransaction, seconds, traceparent};
-use crate::channels::mail::content::FieldValues;
+use crate::channels::mail::content::{Content, FieldValues};
 use crate::channels::mail::{self, Mail};
 use crate::channels::offload::{MIN_OFFLOAD_BYTES, offload};
 use crate::queue::pooler::statement;
@@ -192,6 +192,7 @@ pub(super) async fn record(
 ) -> AcceptedResponse<RecordedMail> {
     let key = context.api.seal_key.as_ref().filter(|_| new.seal != Some(false));
     let lacks_key = new.seal == Some(true) && key.is_none();
+    let own_template = new.template.clone().filter(|name| !Content::NAMES.contains(&name.as_str()));
 
     // Encode before the transaction begins, because a large mail takes a while. Errors are returned only further down,
     // so that a repeated request gets its stored response even if this replica would refuse the mail.
@@ -218,6 +219,9 @@ pub(super) async fn record(
     let (senders, arguments) = mail?;
     let deliveries = arguments.execute(&mut recording.transaction).await?;
     refuse_other_domains(&mut recording.transaction, senders).await?;
+    if let Some(template) = own_template {
+        refuse_unknown_template(&mut recording.transaction, &template).await?;
+    }
     recording.commit(RecordedMail { deliveries, is_sealed: key.is_some() }).await
 }
 
@@ -228,6 +232,23 @@ async fn refuse_other_domains(connection: &mut PgConnection, senders: Vec<String
         let check =
             statement::query("select postrider.check_mail_offered(sender => $1, template => null, fields => null)");
         check.bind(sender).execute(&mut *connection).await?;
+    }
+    Ok(())
+}
+
+/// Fails if replicas are running and none has the template, for the same reason.
+async fn refuse_unknown_template(connection: &mut PgConnection, template: &str) -> Result<(), ApiError> {
+    let is_offered = statement::query_scalar::<Option<bool>>(
+        "select pg_catalog.bool_or(r.channels #> '{email,offers}' ? ('template ' || $1))
+           from postrider.replicas r
+          where r.seen_at > pg_catalog.statement_timestamp() - interval '15 seconds'
+            and r.channels #> '{email,offers}' ? 'domains'",
+    );
+    if is_offered.bind(template).fetch_one(connection).await? == Some(false) {
+        return Err(ApiError::invalid(format!(
+            "there is no template {template}; `postrider mail preview` lists the templates, and you add your own to \
+             the folder of --mail-templates"
+        )));
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use postrider::channels::mail::content::{Letterhead, Rendered, Renderer};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::channels::mail::custom::{Post, read, refusal};
+use crate::channels::mail::custom::{Post, read, refusal, secret};
 use support::program::{TIMEOUT, command, run, run_command};
 use support::{TempDirExt, eventually, temp_dir};
 
@@ -59,7 +59,6 @@ async fn a_folder_adds_mails_and_languages_and_a_bad_one_keeps_the_old_templates
     assert!(subject.contains("mill.example") && text.ends_with("Your mill") && html.contains("1 March 2026"), "{text}");
 
     let refused = async |name| refusal(&post.database, &format!("array['a@rcpt.example'], template => '{name}'")).await;
-    assert!(refused("farewell").await.contains("there is no template farewell"));
     assert!(refused("invitation").await.contains(r#"needs the fields ["members", "team", "token"]"#));
     let unfit =
         r#"array['a@rcpt.example'], template => 'invitation', fields => '{"team": 1, "token": 2, "members": [{}]}'"#;
@@ -75,6 +74,27 @@ async fn a_folder_adds_mails_and_languages_and_a_bad_one_keeps_the_old_templates
     run(&["mail", "preview", "invitation", "--mail-templates", &folder, "--language", "de", "--out", &out]).await.ok();
     assert_eq!(fs::read_to_string(format!("{out}/invitation.txt")).unwrap(), "Subject: Komm zu Mill\n\nHallo\nGrüße\n");
     post.serve.terminate().await;
+}
+
+#[tokio::test]
+async fn mail_whose_template_is_deployed_later_is_recorded_and_waits() {
+    let ((key_text, key), scratch) = (secret(7), temp_dir());
+    write(&scratch, &FILES);
+    let settings = format!("POSTRIDER_MAIL_TEMPLATES={}\nPOSTRIDER_SEAL_KEY={key_text}\n", scratch.arg("templates"));
+    let post = Post::start(scratch, &settings).await;
+    let reset = || Mail::template("reset", json!({"code": "493817"}).as_object().unwrap().clone());
+    let clear = post.send(reset().to("ada@rcpt.example")).await;
+    let sealed = post.send(reset().to("bob@rcpt.example").sealed(&key)).await;
+    post.becomes(clear, "pending missing_template").await;
+    post.becomes(sealed, "pending missing_template").await;
+    let summary = run(&["deliveries", "summary", "--database-url", &post.database.url()]).await.stdout;
+    assert!(summary.contains("lacks the mail's template"), "{summary}");
+
+    write(&post.scratch, &[("reset.json", r#"{"code": "1"}"#), ("reset.txt.hbs", "Subject: Use {{code}}\n\nHello")]);
+    post.serve.signal("HUP");
+    for address in ["ada@rcpt.example", "bob@rcpt.example"] {
+        assert_eq!(read(&post.arrived(address).await)[0], "Use 493817");
+    }
 }
 
 /// The blocks of code in a page of the manual, each with the line that introduces it.
