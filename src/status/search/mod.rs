@@ -252,6 +252,10 @@ const MATCHES_ANNOUNCEMENT_SQL: &str =
     "d.channel = 'announcement' and d.subject = pg_catalog.lower($0[1]) and d.payload ? 'announcement'";
 const MATCHES_CAUSE_SQL: &str = concat!("d.last_error is not null and ", queue::has_one_of_causes!("$0[1]"));
 const IS_MAIL_SQL: &str = "d.channel in ('email', 'announcement')";
+/// Holds for a mail or a security event that knows its person only by the address. Two accounts can share an address.
+const NAMES_NO_ACCOUNT_SQL: &str = "case when d.channel in ('email', 'announcement')
+     then d.owner = postrider.mail_owner(account => null, address => d.payload #>> '{message,address}')::text
+     else (pg_catalog.lower(d.subject) <> pg_catalog.lower(d.payload #>> '{subject,user,email}')) is not true end";
 /// In a host's other channels, the same subject may be an order or an invoice.
 const HAS_ACCOUNT_AS_SUBJECT_SQL: &str = "case when d.channel in ('email', 'announcement', 'webhook') then false
      else d.channel in ('backchannel_logout', 'scim', 'ssf_poll', 'ssf_push') or d.payload ? 'postrider_simple' end";
@@ -380,10 +384,11 @@ async fn recipient_term(connection: &mut PgConnection, to: &str) -> Result<Searc
 }
 
 /// A logout or a security event has the host's id as its subject, and a SCIM change the UUID that is made of it. A mail
-/// has that UUID as its owner, or goes to one of the account's addresses.
+/// has that UUID as its owner, or names no account and goes to one of the account's addresses.
 async fn account_term(connection: &mut PgConnection, id: &str) -> Result<SearchTerm, sqlx::Error> {
     let AccountIdentifiers { account, names } = AccountIdentifiers::resolve(connection, id).await?;
     Ok(SearchTerm::from_index_keys(&indexes::ADDRESS, names)
+        .and_where(NAMES_NO_ACCOUNT_SQL)
         .or_in_index_where(&indexes::SUBJECT, &format!("d.subject = any ($0) and {HAS_ACCOUNT_AS_SUBJECT_SQL}"))
         .or_owners_where(vec![account], IS_MAIL_SQL))
 }
