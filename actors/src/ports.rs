@@ -90,6 +90,8 @@ pub struct ClaimFacts {
     pub event: Option<Uuid>,
     /// The delay that the delivery was recorded with.
     pub delay_seconds: u32,
+    /// False if the claim has seen that the channel has no hold, so that the attempt need not look for one.
+    pub may_have_holds: bool,
 }
 
 /// Compares the claims, whatever the attempts have done since.

@@ -3,7 +3,7 @@
 use postrider_actors::ChannelName;
 use sqlx::{Connection, PgConnection};
 
-use super::{built_in, receiver_names, receivers_named, receivers_of};
+use super::{built_in, owners_meant, receiver_names, receivers_named, receivers_of};
 use crate::model::diagnosis::describe_restore;
 use crate::model::names::{ANNOUNCEMENT, EMAIL, WEBHOOK, parse_channel_name};
 use crate::queue::inspect::messages::format_timestamp;
@@ -123,6 +123,22 @@ pub async fn any_is_known(
     let owners: Vec<_> = owners.iter().map(|owner| (channel.as_str(), owner.as_str())).collect();
     // A role that may only use the queue cannot read the receivers.
     Ok(receiver_names(connection, &owners).await.is_ok_and(|names| !names.is_empty()))
+}
+
+/// The owners whose holds a release of `name` ends. In a mail channel, they can be fewer than [`owners_meant`] returns.
+///
+/// # Errors
+/// Those of [`owners_meant`].
+pub async fn owners_to_release(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    name: &str,
+) -> Result<Vec<String>, sqlx::Error> {
+    let meant = owners_meant(connection, channel, name).await?;
+    if !is_mail(channel.as_str()) {
+        return Ok(meant);
+    }
+    super::mail::choose_holds_to_release(connection, channel, name, meant).await
 }
 
 /// The names of some receivers of `channel` that contain `name`, in any letter case.

@@ -7,6 +7,7 @@ use sqlx::PgConnection;
 
 use super::{logout, mail, scim, ssf, webhook};
 use crate::model::names::{SCIM, WEBHOOK};
+use crate::queue::owners::address_holds;
 use crate::queue::{self, Operator, Problem, release_each};
 use crate::receivers::{self, Receiver, Receivers};
 
@@ -47,8 +48,8 @@ pub async fn receivers_named(
 /// straight to [`queue::hold`].
 ///
 /// Pass each result to [`queue::hold`], [`queue::release`] or [`Filter::owner`](queue::Filter::owner).
-/// Your id of an account covers the mail that names it with [`Mail::about`](crate::Mail::about), so ask for the address
-/// too:
+/// Your id of an account covers the mail that names it with [`Mail::about`](crate::Mail::about). To hold all mail to an
+/// address, pass the address straight to [`queue::hold`]:
 ///
 /// ```
 /// use postrider::channels::{Email, owners_meant};
@@ -56,17 +57,18 @@ pub async fn receivers_named(
 ///
 /// async fn hold_ada(tx: &mut sqlx::PgConnection, by: &Operator) -> Result<(), sqlx::Error> {
 ///     let channel = Email::channel_name();
-///     for name in ["42", "ada@example.com"] {
-///         for owner in owners_meant(tx, &channel, name).await? {
-///             queue::hold(tx, &channel, &owner, by).await?;
-///         }
+///     for owner in owners_meant(tx, &channel, "42").await? {
+///         queue::hold(tx, &channel, &owner, by).await?;
 ///     }
+///     queue::hold(tx, &channel, "ada@example.com", by).await?;
 ///     Ok(())
 /// }
 /// ```
 ///
 /// # Errors
-/// The database failed.
+/// [`sqlx::Error::InvalidArgument`] if `owner` is one account's handle and another person's id or address. The caller's
+/// transaction can continue then. The UUID that `select postrider.account_id($1)::text` returns for an account means
+/// only that account. Any other error means that the database failed.
 pub async fn owners_meant(
     connection: &mut PgConnection,
     channel: &ChannelName,
@@ -80,16 +82,21 @@ pub async fn owners_meant(
     Ok(if named.is_empty() { vec![owner.to_owned()] } else { named })
 }
 
-/// The owners that a hold of `name` is stored for: a webhook customer itself, or else those of [`owners_meant`].
+/// The names that [`queue::hold`] gets for `name`: a webhook customer or an e-mail address itself, or else the owners
+/// of [`owners_meant`].
 ///
 /// # Errors
-/// The database failed.
+/// Those of [`owners_meant`].
 pub async fn owners_to_hold(
     connection: &mut PgConnection,
     channel: &ChannelName,
     name: &str,
 ) -> Result<Vec<String>, sqlx::Error> {
     let meant = owners_meant(connection, channel, name).await?;
+    if address_holds::read_address(connection, channel, name).await?.is_some() {
+        return Ok(vec![name.to_owned()]);
+    }
+
     let has_endpoints = channel.as_str() == WEBHOOK
         && meant != [name]
         && !receivers::find(&webhook::Endpoints, connection, &[], Some(name)).await?.is_empty();

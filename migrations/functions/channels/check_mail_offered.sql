@@ -1,5 +1,5 @@
--- Refuses a sender's domain that no running replica has. If none runs, the call cannot know, and the mail waits for a replica
--- that has it. Each send checks again. Only the HTTP API passes a sender, because its caller sees the refusal.
+-- Refuses a sender's domain that no running replica has. If none runs, the call cannot know, and the mail waits for
+-- a replica that has it. Each send checks again. Only the HTTP API passes a sender, because its caller sees the refusal.
 --
 -- It also refuses fields that the template cannot render. It judges only their shape, because the fields of sealed mail
 -- come with their values blanked.

@@ -193,7 +193,9 @@ begin
          where d.id = any (ids) and (d.channel = 'email' and d.status = 'pending') is true
            and d.metadata -> 'delay_seconds' is null
            -- Planner hint: unlike `not exists`, this is always a look-up by the key.
-           and (select h.is_probed from postrider.delivery_holds h where h.channel = 'email' and h.owner = d.owner) is not false);
+           and (select h.is_probed from postrider.delivery_holds h where h.channel = 'email' and h.owner = d.owner) is not false
+           and (select h.address from postrider.delivery_holds h
+                 where h.channel = 'email' and h.owner = postrider.mail_owner(null, d.payload #>> '{message,address}')::text) is null);
     if cardinality(goodbyes) > 0 then
         ids := array(select unnest(ids) except select unnest(goodbyes));
         -- Her addresses have gone with her account, so a later call can find this mail only by its subject.

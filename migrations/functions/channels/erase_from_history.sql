@@ -1,5 +1,6 @@
 -- The part of postrider.erase that replaces addresses by the word "erased": in acts, in the names of tokens, in the filters of plans,
--- and wherever an author is stored. `addresses` has each address in lower case, with the time until which it was the person's.
+-- in holds, and wherever an author is stored. `addresses` has each address in lower case, with the time until
+-- which it was the person's.
 --
 -- It runs in a host's transaction, so it waits for no row. It returns how many it has skipped.
 create or replace function postrider.erase_from_history(addresses jsonb) returns bigint
@@ -66,6 +67,7 @@ begin
         for place in
             select p.name, p.author, p.since
               from (values ('postrider.channels', 'held_by', 'held_since'),
+                           ('postrider.delivery_holds', 'address', 'held_since'),
                            ('postrider.delivery_holds', 'held_by', 'held_since'),
                            ('postrider.delivery_holds', 'paused_by', 'paused_since'),
                            ('postrider.operator_plans', 'run_by', 'planned_at'),

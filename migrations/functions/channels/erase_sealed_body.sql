@@ -1,5 +1,5 @@
--- Trigger after a mail or a simple message has succeeded, or has ended otherwise with a maximum age of its own. Erases its content,
--- sealed or not. An operator can still retry it until that age, so erase_overdue erases it then.
+-- Trigger after a mail or a simple message has succeeded, or has ended otherwise with a maximum age of its own. Erases
+-- its content, sealed or not. An operator can still retry it until that age, so erase_overdue erases it then.
 create or replace function postrider.erase_sealed_body() returns trigger
     language plpgsql set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off

@@ -13,6 +13,19 @@ begin
            turn_at = case when l.failures > 0 then least(l.turn_at, statement_timestamp()) else l.turn_at end,
            released_at = greatest(l.released_at, excluded.released_at),
            operator_released_at = greatest(l.operator_released_at, excluded.operator_released_at);
+
+    if old.address is not null then
+        -- A deferred mail does not name its hold. If another one covers it, its attempt defers it again. Mail
+        -- that is due in over an hour was set aside by a restore.
+        update postrider.deliveries d
+           set status_since = statement_timestamp(), due_at = statement_timestamp(), ready_at = statement_timestamp()
+         where d.id = any (array(
+               select w.id
+                 from postrider.deliveries w
+                where w.channel = old.channel and w.status = 'pending' and w.last_error = 'address_held' and w.claim_token is null
+                  and w.due_at <= clock_timestamp() + make_interval(hours => 1)
+                  for no key update skip locked));
+    end if;
     return null;
 end
 $$;

@@ -1,5 +1,5 @@
--- Erases the content of failed and cancelled messages whose own maximum age has passed, and looks again at the bodies that
--- release_bodies has left. Cleanup calls it. Returns how many entries it has completed, `most` at most.
+-- Erases the content of failed and cancelled messages whose own maximum age has passed, and looks again at the
+-- bodies that release_bodies has left. Cleanup calls it. Returns how many entries it has completed, `most` at most.
 create or replace function postrider.erase_overdue(most bigint) returns bigint
     language plpgsql volatile set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = off set jit = off
@@ -23,7 +23,7 @@ begin
             select d.expires_at into kept_until from postrider.deliveries d where d.id = entry.delivery for no key update skip locked;
             -- If another session has locked the delivery, the entry stays for the next pass.
             continue when not found and exists (select from postrider.deliveries d where d.id = entry.delivery);
-            -- The delivery decides, because a retry can remove its maximum age, and 0.12.0 made entries for the channel's.
+            -- The delivery decides: a retry can remove its maximum age, and 0.12.0 made entries for the channel's.
             if kept_until > statement_timestamp() then
                 update postrider.erasures e
                    set due_at = least(kept_until, statement_timestamp() + make_interval(hours => 720))

@@ -1,11 +1,11 @@
-//! The owner of a mail is a UUID, and neither a hold nor the history stores the person's address, because `erase` could
-//! not find it there. So the address is read from the person's mail, for as long as some is stored.
+//! The owner of a mail is a UUID, and only the hold of an address stores the address. So it is otherwise read from the
+//! person's mail, for as long as some is stored.
 
 use std::collections::HashMap;
 
 use sqlx::PgConnection;
 
-/// One address for each of `owners` that has stored mail in `email` or `announcement`.
+/// One address for each of `owners` that is a held address, or has stored mail in `email` or `announcement`.
 pub(crate) async fn addresses_of_owners(
     connection: &mut PgConnection,
     owners: &[&str],
@@ -22,7 +22,11 @@ pub(crate) async fn addresses_of_owners(
            from (select distinct pg_catalog.unnest($1::text[])) as o (owner)
           cross join lateral (
                 select m.address
-                  from ((select d.payload #>> '{message,address}'
+                  from ((select h.address
+                           from postrider.delivery_holds h
+                          where h.channel = any ('{email,announcement}') and h.owner = o.owner)
+                        union all
+                        (select d.payload #>> '{message,address}'
                            from postrider.deliveries d
                           where d.channel = any ('{email,announcement}') and d.owner = o.owner and d.status <> 'succeeded'
                           limit 10)

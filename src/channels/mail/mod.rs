@@ -85,7 +85,7 @@ pub use self::email::{Email, EmailMessage, EmailPayload};
 pub use self::mailer::{Letter, Mailer};
 pub(crate) use self::message::check_header_text;
 pub use self::message::{Attachment, ComposeError, Draft, Mailbox, Message, compose};
-pub(crate) use self::owners::find_owners_of_person;
+pub(crate) use self::owners::{choose_holds_to_release, find_owners_of_person, owners_of_address};
 pub(crate) use self::receivers::MailReceivers;
 #[cfg(feature = "cli")]
 pub(crate) use self::receivers::test_content;

@@ -24,12 +24,14 @@ use crate::channels::mail::{Letter, Mailer, Message};
 use crate::channels::origin::{defer_to_other_directory, needs_other_directory};
 use crate::channels::start_queue::{StartQueue, defer_for_overload};
 use crate::channels::{defer_for_missing_setting, defer_to_newer_replica};
+use crate::identity::address_spellings;
 use crate::identity::directory::Directory;
 use crate::model::boxed::BoxFuture;
 use crate::model::directory::DirectoryTables;
 use crate::model::error_kinds::{MISSING_LINK_KEY, NO_RELAY};
 use crate::model::names;
-use crate::queue::{Effect, Reads, defer_after_read_error, was_ever_served};
+use crate::queue::owners::address_holds;
+use crate::queue::{Effect, Reads, TEST_SUBJECT, defer_after_read_error, was_ever_served};
 use crate::telemetry::metrics::{UnsentReason, count_unsent};
 
 /// By then, this process has usually stopped claiming.
@@ -105,7 +107,7 @@ impl MailTransport {
 #[async_trait]
 impl Transport<Effect> for MailTransport {
     async fn attempt(&self, lease: &Lease) -> Attempted<Effect> {
-        run_attempt(self, lease).await.into()
+        run_attempt(self, lease).await
     }
 }
 
@@ -195,12 +197,12 @@ pub(super) fn date_header_delay(lease: &Lease) -> Duration {
 }
 
 /// Performs one attempt. `prepare_attempt` reads the database and releases its connection before the letter is sent.
-async fn run_attempt(transport: &MailTransport, lease: &Lease) -> Outcome {
+async fn run_attempt(transport: &MailTransport, lease: &Lease) -> Attempted<Effect> {
     let MailTransport { reads, mailer, .. } = transport;
     let attempt = MailAttempt { lease, reads, mailer, link_expires_at: None };
     let channel = &lease.delivery.channel;
 
-    match prepare_attempt(transport, &attempt).await {
+    let outcome = match prepare_attempt(transport, &attempt).await {
         Ok(PreparedMail::Letter(letter)) => {
             let link_expires_at =
                 if let Content::RecoveryLink(link) = &letter.content { Some(link.expires_at) } else { None };
@@ -213,9 +215,9 @@ async fn run_attempt(transport: &MailTransport, lease: &Lease) -> Outcome {
                     Ok(mailer.build_message(delivery, delay, &letter, no_language)?)
                 })
                 .await;
-            send_message(&attempt, message).await
+            return send_unless_held(&attempt, message).await;
         }
-        Ok(PreparedMail::Message(message)) => send_message(&attempt, message).await,
+        Ok(PreparedMail::Message(message)) => return send_unless_held(&attempt, message).await,
         Ok(PreparedMail::Obsolete(why)) => {
             count_unsent(channel, UnsentReason::Moot);
             update_report(lease.running(), |report| report.not_sent = Some(why));
@@ -231,7 +233,8 @@ async fn run_attempt(transport: &MailTransport, lease: &Lease) -> Outcome {
         }
         Ok(PreparedMail::Failed(reason)) => Outcome::failed(reason),
         Err(error) => defer_after_read_error("the e-mail's data", Some(lease), &error),
-    }
+    };
+    outcome.into()
 }
 
 async fn prepare_attempt(transport: &MailTransport, attempt: &MailAttempt<'_>) -> Result<PreparedMail, QueueError> {
@@ -247,6 +250,26 @@ async fn prepare_attempt(transport: &MailTransport, attempt: &MailAttempt<'_>) -
         Box::pin(transport.reads.require_visible(tables)).await?;
     }
     Ok(prepared)
+}
+
+/// The claim has applied the holds of owners. That of an address needs the recipient, who is known only now.
+async fn send_unless_held(attempt: &MailAttempt<'_>, message: Result<Message, BuildMessageError>) -> Attempted<Effect> {
+    let MailAttempt { lease, reads, .. } = attempt;
+    if lease.facts.may_have_holds
+        && lease.delivery.subject.as_deref() != Some(TEST_SUBJECT)
+        && let Ok(message) = &message
+    {
+        let spellings = address_spellings(&message.to().to_string());
+        let channel = &lease.delivery.channel;
+        let hold =
+            reads.with_connection(async |connection| address_holds::find_hold(connection, channel, &spellings).await);
+        match Box::pin(hold).await {
+            Ok(None) => {}
+            Ok(Some(held_owner)) => return address_holds::defer_for_hold(lease, held_owner),
+            Err(error) => return defer_after_read_error("the holds", Some(lease), &error).into(),
+        }
+    }
+    send_message(attempt, message).await.into()
 }
 
 async fn send_message(attempt: &MailAttempt<'_>, message: Result<Message, BuildMessageError>) -> Outcome {

@@ -195,6 +195,9 @@ channel_kinds! {
         "the token issuer cannot be reached, or gives no access token; check token-url and the issuer's status page. \
          The log has the cause";
 
+    ADDRESS_HELD = "address_held" in [Mail]: Service [Routine],
+        "an operator holds all mail to the recipient's address; `postrider deliveries held` lists the holds";
+
     // Mail that cannot be built.
     MISSING_SEAL_KEY = "missing_seal_key" in [Mail]: Service [Unreadable, AnyMessage],
         "the replica lacks the key that the mail is sealed with (--seal-key or POSTRIDER_SEAL_KEY); the log has the \

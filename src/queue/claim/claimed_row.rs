@@ -45,5 +45,6 @@ pub(in crate::queue) fn read_claimed_delivery(
     lease.waited = (facts.claimed_at - facts.ready_at).to_std().unwrap_or_default().min(facts.age);
     lease.facts.claimed_at = Some(facts.claimed_at.into());
     lease.facts.own_time_left = expires_at.map(|at| (at - facts.claimed_at).to_std().unwrap_or_default());
+    lease.facts.may_have_holds = true;
     Ok(Some(ClaimedDelivery { lease, facts }))
 }

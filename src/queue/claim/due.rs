@@ -90,6 +90,7 @@ pub(super) async fn lease_due_deliveries(
         };
         if request.is_mail {
             read_mail_facts(row, &mut delivery.lease.facts)?;
+            delivery.lease.facts.may_have_holds = facts.has_lanes;
             delivery.facts.body_bytes = delivery.lease.facts.body_bytes;
         }
         claimed.push(delivery);

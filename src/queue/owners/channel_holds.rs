@@ -134,13 +134,15 @@ pub async fn is_held(
     channel: &ChannelName,
     owner: Option<&str>,
 ) -> Result<bool, sqlx::Error> {
+    let address = super::address_holds::read_address(connection, channel, owner.unwrap_or_default()).await?;
     sqlx::query_scalar(
         "select case when $2::text is null
                      then exists (select from postrider.channels c where c.name = $1 and c.held_since is not null)
-                     else exists (select from postrider.delivery_holds h where h.channel = $1 and h.owner = $2) end",
+                     else exists (select from postrider.delivery_holds h where h.channel = $1 and h.owner in ($2, $3)) end",
     )
     .bind(channel.as_str())
     .bind(owner)
+    .bind(address.map(|address| address.owner))
     .fetch_one(connection)
     .await
 }

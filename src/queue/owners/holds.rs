@@ -13,6 +13,7 @@ use sqlx::postgres::PgRow;
 use sqlx::{Connection, FromRow, PgConnection, Row};
 use uuid::Uuid;
 
+use super::address_holds::{self, AddressOwner};
 use super::customer_holds;
 use crate::model::hold::{HoldKind, has_derived_owners};
 use crate::queue::operate::action_log::log_actions;
@@ -70,11 +71,12 @@ impl Hold {
 /// endpoints. Use READ COMMITTED, because a higher isolation level misses an endpoint that is added during the
 /// transaction.
 ///
-/// The owner of an e-mail is a UUID. [`owners_meant`](crate::channels::owners_meant) finds it for an address or for
-/// your own id of an account, and has an example.
+/// For mail, `owner` is an address or an owner's UUID. The hold of an address covers all mail to it in this channel,
+/// whichever account the mail names. [`owners_meant`](crate::channels::owners_meant) finds the UUIDs for your own id
+/// of an account, and has an example.
 ///
 /// # Errors
-/// [`sqlx::Error::InvalidArgument`] if `channel` is a mail channel and `owner` can own no mail, as with an address. The
+/// [`sqlx::Error::InvalidArgument`] if `channel` is a mail channel and `owner` is neither of these. The
 /// caller's transaction can continue then. Any other error means that the database failed.
 pub async fn hold(
     connection: &mut PgConnection,
@@ -82,13 +84,40 @@ pub async fn hold(
     owner: &str,
     by: &Operator,
 ) -> Result<bool, sqlx::Error> {
+    if let Some(address) = address_holds::read_address(connection, channel, owner).await? {
+        return hold_address(connection, channel, owner, address, by).await;
+    }
     if has_derived_owners(channel.as_str()) && !can_own_mail(connection, channel, owner).await? {
         return Err(sqlx::Error::InvalidArgument(format!(
-            "nothing was held, because the owner of a mail in {channel} is a UUID in lower case; \
-             postrider::channels::owners_meant finds the owners for an address or an account"
+            "nothing was held, because a hold in {channel} takes an address or a UUID in lower case; \
+             postrider::channels::owners_meant finds the owners for an account"
         )));
     }
     hold_with_kind(connection, channel, owner, HoldKind::Operator, by).await
+}
+
+/// `name` is the address as the caller wrote it. It is held too if a host has recorded mail with it as the owner.
+async fn hold_address(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    name: &str,
+    address: AddressOwner,
+    by: &Operator,
+) -> Result<bool, sqlx::Error> {
+    let mut transaction = connection.begin().await?;
+    let mut owners = vec![address.owner.clone()];
+    if can_own_mail(&mut transaction, channel, name).await? {
+        owners.push(name.to_owned());
+    }
+
+    let mut held = store_holds(&mut transaction, channel, &owners, HoldKind::Operator, by).await?;
+    if address_holds::widen_hold(&mut transaction, channel, &address).await? && !held.contains(&address.owner) {
+        held.push(address.owner);
+    }
+
+    log_hold_actions(&mut transaction, "owner_held", channel, &held, by).await?;
+    transaction.commit().await?;
+    Ok(!held.is_empty())
 }
 
 /// A UUID may be held before its first mail. Any other owner was chosen by a host that recorded the delivery by hand.
@@ -266,7 +295,9 @@ pub async fn release(
     owner: &str,
     by: &Operator,
 ) -> Result<bool, sqlx::Error> {
-    Ok(!release_each(connection, channel, &[owner], by).await?.is_empty())
+    let address = address_holds::read_address(connection, channel, owner).await?;
+    let owners: Vec<&str> = address.iter().map(|address| address.owner.as_str()).chain([owner]).collect();
+    Ok(!release_each(connection, channel, &owners, by).await?.is_empty())
 }
 
 /// Like [`release`], for many owners in a fixed number of statements. Returns those that were held.

@@ -4,6 +4,7 @@
 //! Claims only read `delivery_holds` and skip locked lanes, so no claim ever waits for an operator.
 
 pub(super) mod abandon;
+pub(crate) mod address_holds;
 pub(super) mod budget;
 pub(crate) mod channel_holds;
 pub(super) mod counts;

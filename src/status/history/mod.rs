@@ -33,6 +33,7 @@ use self::actions::read_action_page;
 pub use self::actions::{ActionCursor, ActionFilter, ActionPage, ActionTopic};
 use super::search::removed;
 use crate::channels::logout::Clients;
+use crate::channels::mail::owners_of_address;
 use crate::channels::scim::Destinations;
 use crate::channels::scim::ended_access::ACCESS_ENDED;
 use crate::channels::ssf::{StreamStatus, Streams};
@@ -80,6 +81,7 @@ pub fn read_page<'a>(
         let mut named = Vec::new();
         if let Some(name) = &filter.about {
             named.extend(receivers_named(connection, None, name).await?.into_iter().map(|receiver| receiver.id));
+            named.extend(owners_of_address(connection, name).await?);
             named.extend(removed::find_by_name(connection, name).await?.into_iter().map(|receiver| receiver.id));
         }
         let mut page = read_action_page(connection, filter, &named, after, limit).await?;

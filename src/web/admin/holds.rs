@@ -14,8 +14,9 @@ use super::problem::{PageError, retry_on_lock_timeout};
 use super::receiver::kind_for_channel;
 use super::view::{due_time_view, time_view};
 use crate::channels::holds::{self, Notice};
-use crate::channels::receivers::{owners_to_hold, release_owner};
+use crate::channels::receivers::{owners_meant, owners_to_hold, release_owner};
 use crate::model::diagnosis::to_sentence;
+use crate::queue::owners::address_holds;
 use crate::queue::{self, HeldChannel, Hold};
 use crate::status::receiver_noun;
 
@@ -138,8 +139,13 @@ async fn hold_by_name(
     channel: &ChannelName,
     name: &str,
 ) -> Result<String, PageError> {
-    let owners = owners_to_hold(connection, channel, name).await?;
-    let is_known = holds::any_is_known(connection, channel, &owners).await?;
+    let owners = owners_to_hold(connection, channel, name).await.map_err(|error| match error {
+        sqlx::Error::InvalidArgument(two_meanings) => PageError::Refused(two_meanings),
+        error => error.into(),
+    })?;
+    let address = address_holds::read_address(connection, channel, name).await?;
+    let covered = if address.is_some() { owners_meant(connection, channel, name).await? } else { owners.clone() };
+    let is_known = holds::any_is_known(connection, channel, &covered).await?;
     // Recipients of mail and the owners of a host's channels are not registered, so they may be held in advance.
     if !is_known && kind_for_channel(channel.as_str()).is_some() {
         let similar = holds::similar_names(connection, channel, name).await?.join("” or “");
@@ -157,7 +163,9 @@ async fn hold_by_name(
         (true, true) => "held",
         (true, false) => "held_already",
     };
-    Ok(result_path(done, channel, owners.first().map(String::as_str)))
+    // A path ends up in logs, so it has no address.
+    let stored_owner = address.as_ref().map(|address| &address.owner).or(owners.first());
+    Ok(result_path(done, channel, stored_owner.map(String::as_str)))
 }
 
 /// Holds an owner or a whole channel. Returns the code of the flash message.

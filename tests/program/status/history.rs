@@ -171,7 +171,9 @@ async fn after_erase_no_filter_names_the_person() {
         let plan = api.send(&format!("POST /plans?to={to}"), json!({ "action": "cancel" })).await.is(201);
         api.ask(&format!("POST /plans/{}/run", plan["id"].as_str().unwrap())).await.is(200);
     }
-    assert_eq!(site.words(&["--about", ZOE]).await, ["cancelled 1 delivery"]);
+    let found = site.words(&["--about", ZOE]).await;
+    assert!(found.len() == 2 && found[0] == "cancelled 1 delivery" && found[1].starts_with("held "), "{found:?}");
+    site.run(&["deliveries", "hold", "--channel", "email", "--owner", ZOE]).await.ok();
     site.run(&["erase", "--account", "u1", "--address", ZOE, "--yes"]).await.ok();
     assert_eq!(Vec::from_iter(site.dump().lines().filter(|line| line.contains("quill"))), [""; 0]);
     let acts = site.history(&["--topic", "deliveries"]).await;

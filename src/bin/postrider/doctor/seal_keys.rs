@@ -54,7 +54,9 @@ fn check_key_of_retries(
     }
     Some(CheckResult::warn(
         CHECK_NAME,
-        format!("{channel} has at least {retryable} failed or cancelled with the seal key {id}, which these settings lack"),
+        format!(
+            "{channel} has at least {retryable} failed or cancelled with the seal key {id}, which these settings lack"
+        ),
         "keep the key in POSTRIDER_SEAL_KEY until their retention ends, if you may want to retry them",
     ))
 }

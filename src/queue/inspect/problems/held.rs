@@ -45,11 +45,16 @@ pub(super) async fn read_hold_problems(connection: &mut PgConnection) -> Result<
                      -- Planner hint: `<> 'succeeded'` allows the index deliveries_by_owner.
                      where d.channel = h.channel and d.owner = h.owner and d.status = 'pending' and d.status <> 'succeeded'
                        and c.held_since is null
+                     union all
+                    select from postrider.deliveries d
+                     where h.address is not null and c.held_since is null
+                       and d.channel = h.channel and d.status = 'pending' and d.last_error = 'address_held' and d.owner <> h.owner
+                       and pg_catalog.lower(d.payload #>> '{message,address}') = pg_catalog.lower(h.address)
                      limit $2) w),
                 h.held_since, case when h.is_probed and c.held_since is null then l.turn_at end
            from (values (false), (true)) as wanted (is_of_customer)
           cross join lateral (
-                select h.channel, h.kind, h.owner, h.customer, h.held_by, h.held_since, h.is_probed
+                select h.channel, h.kind, h.owner, h.customer, h.held_by, h.held_since, h.is_probed, h.address
                   from postrider.delivery_holds h
                  where (h.customer is not null) = wanted.is_of_customer
                    and not exists (select from postrider.delivery_holds part where part.customer = h.owner and part.channel = h.channel)

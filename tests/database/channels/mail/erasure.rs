@@ -85,14 +85,14 @@ async fn mail_without_a_max_age_of_its_own_keeps_its_content_for_a_retry_sealed_
 async fn mail_that_has_ended_loses_its_content_at_its_own_max_age_sealed_or_not() {
     for (status, ends_in_time) in [("failed", true), ("failed", false), ("cancelled", true), ("cancelled", false)] {
         let database = support::database().await;
-        let expire_in =
-            |time: &str| format!("update postrider.deliveries set expires_at = now() + interval '{time}'");
+        let expire_in = |time: &str| format!("update postrider.deliveries set expires_at = now() + interval '{time}'");
         database.execute(&format!("{MAILS}; {SEALED_MAILS}; {}", expire_in("50 years"))).await;
         if ends_in_time {
             end(&database, status, "true").await;
             erase_overdue(&database).await;
             assert_eq!(database.scalar::<i64>(CONTENTS).await, 11, "{status}");
-            let renewed = "select count(*) from postrider.erasures where due_at - now() between '29 days' and '31 days'";
+            let renewed =
+                "select count(*) from postrider.erasures where due_at - now() between '29 days' and '31 days'";
             assert_eq!(database.scalar::<i64>(renewed).await, 11, "{status}");
         }
 

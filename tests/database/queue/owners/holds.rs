@@ -51,9 +51,7 @@ async fn a_hold_of_mail_refuses_a_name_that_would_hold_nothing() {
     let database = support::database().await;
     let (transaction, by) = (&mut database.pool().begin().await.unwrap(), operator());
     for channel in [Email::channel_name(), Announcement::channel_name()] {
-        for name in
-            ["ada@rcpt.example", "42", "0190B5A4-8C7E-7C3A-9D52-3F1E6A7B8C9D", "0190b5a48c7e7c3a9d523f1e6a7b8c9d"]
-        {
+        for name in ["ada@", "42", "0190B5A4-8C7E-7C3A-9D52-3F1E6A7B8C9D", "0190b5a48c7e7c3a9d523f1e6a7b8c9d"] {
             let refused = queue::hold(transaction, &channel, name, &by).await.unwrap_err();
             assert!(refused.to_string().contains("owners_meant"), "{refused}");
             for owner in owners_meant(transaction, &channel, name).await.unwrap() {

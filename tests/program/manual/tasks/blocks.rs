@@ -136,10 +136,9 @@ use sqlx::PgConnection;
 
 pub async fn hold_mail(tx: &mut PgConnection, account: &str, address: &str, by: &Operator) -> sqlx::Result<()> {
     for channel in [Announcement::channel_name(), Email::channel_name()] {
-        for name in [account, address] {
-            for owner in owners_meant(tx, &channel, name).await? {
-                queue::hold(tx, &channel, &owner, by).await?;
-            }
+        queue::hold(tx, &channel, address, by).await?;
+        for owner in owners_meant(tx, &channel, account).await? {
+            queue::hold(tx, &channel, &owner, by).await?;
         }
     }
     Ok(())

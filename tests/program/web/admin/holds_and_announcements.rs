@@ -240,19 +240,30 @@ async fn a_mail_that_succeeds_without_a_send_says_so_and_why_to_every_reader() {
 }
 
 #[tokio::test]
-async fn a_held_person_is_named_by_the_address_of_her_mail() {
+async fn a_held_person_is_named_by_her_address_or_by_that_of_her_mail() {
     let page = Page::start().await;
     page.sql(MAIL).await;
     page.settled().await;
-    for address in ["ada@rcpt.example", "carl@rcpt.example"] {
-        page.post("/holds", &[("act", "hold"), ("channel", "email"), ("owner", address)]).await;
+    for name in ["ada@rcpt.example", "eve@rcpt.example", "9"] {
+        page.post("/holds", &[("act", "hold"), ("channel", "email"), ("owner", name)]).await;
     }
-    shows(&page.get("/holds?addresses=shown").await, &["ada@rcpt.example", "appears with the first mail"], &["carl@"]);
+    let named = ["ada@rcpt.example", "eve@rcpt.example", "appears with the first mail"];
+    shows(&page.get("/holds?addresses=shown").await, &named, &["carl@"]);
+    assert_eq!(page.sql("select count(*)::text from postrider.delivery_holds").await, ["3"]);
 
-    page.sql(&MAIL.replace("ada", "carl")).await;
+    page.sql("select postrider.send_mail('{carl@rcpt.example}', 'Hello', 'Hello', account => '9')::text").await;
     for path in ["/holds", "/history"] {
         shows(&page.get(path).await, &["…@rcpt.example", "Show addresses"], &["ada@", "carl@"]);
         let shown = page.get(&format!("{path}?addresses=shown")).await;
         shows(&shown, &["ada@rcpt.example", "carl@rcpt.example"], &["appears with the first mail"]);
     }
+}
+
+#[tokio::test]
+async fn a_name_that_means_two_people_holds_nobody() {
+    let page = Page::start().await;
+    page.sql("select postrider.put_account('42', 'ada')::text || postrider.put_account('7', '42')::text").await;
+    let refused = page.post("/holds", &[("act", "hold"), ("channel", "email"), ("owner", "42")]).await;
+    shows(&refused.2, &["Nothing was done", "means two people"], &[]);
+    assert_eq!(page.sql("select owner from postrider.delivery_holds").await, [""; 0]);
 }

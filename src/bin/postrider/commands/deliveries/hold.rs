@@ -83,10 +83,10 @@ pub(super) async fn hold(
     lookup::check_channel_exists(connection, "--channel", channel).await?;
     let Some(owner) = owner else { return hold_channel(connection, channel, by).await };
 
-    let owners = owners_to_hold(connection, channel, owner).await.map_err(query_failure("looking for the owner"))?;
-    // `--owner` may be a name that stands for other owners, such as a person's address or a receiver's name.
+    let owners = owners_to_hold(connection, channel, owner).await.map_err(lookup::owner_failure(owner))?;
+    // `--owner` may be a name that stands for other owners, such as a person's handle or a receiver's name.
     let is_alias = owners != [owner.as_str()];
-    if lookup::is_mail(channel) && is_alias {
+    if lookup::is_mail(channel) && (is_alias || owner.contains('@')) {
         hold_person(connection, channel, owner, &owners, by).await?;
         return Ok(String::new());
     }
@@ -133,19 +133,15 @@ async fn hold_person(
     }
 
     let person = shell_quote(name);
-    if !is_any_owner_known(connection, channel, owners).await? {
+    let covered = owners_meant(connection, channel, name).await.map_err(lookup::owner_failure(name))?;
+    if !is_any_owner_known(connection, channel, &covered).await? {
         print_stderr(format!("{person} has no deliveries in {channel} yet; check the spelling"));
     }
-    print_stderr(format!(
-        "held the mail of {person} in {channel} ({}), by {}; mail that is being sent may still arrive",
-        owners.join(", "),
-        by.name()
-    ));
-    if name.contains('@') {
-        print_stderr(
-            "later mail to this address is not held if it is recorded under another account; hold that account by its id",
-        );
-    }
+    let held = match owners == [name] {
+        true => format!("all mail to {person} in {channel}"),
+        false => format!("the mail of {person} in {channel} ({})", owners.join(", ")),
+    };
+    print_stderr(format!("held {held}, by {}; mail that is being sent may still arrive", by.name()));
 
     let (other_channel, other_mail) = match *channel == Email::channel_name() {
         true => (Announcement::channel_name(), "announcements and bulk mail"),
@@ -297,8 +293,12 @@ pub(super) async fn release(
     };
 
     warn_if_ambiguous(connection, channel, owner).await?;
+    let meant = holds::owners_to_release(connection, channel, owner).await.map_err(lookup::owner_failure(owner))?;
     let is_released =
-        release_by_name(connection, channel, owner, by).await.map_err(query_failure("releasing the owner"))?;
+        release_by_name(connection, channel, owner, &meant, by).await.map_err(query_failure("releasing the owner"))?;
+    if lookup::is_mail(channel) {
+        report_other_holds_of_person(connection, channel, owner).await.map_err(query_failure("reading the holds"))?;
+    }
     report_held_channels(connection, Some(channel.as_str())).await?;
     if is_released {
         return Ok(String::new());
@@ -312,15 +312,15 @@ pub(super) async fn release(
         ))
 }
 
-/// Releases all owners that `name` stands for, and says so. Returns whether any was held.
+/// Releases `name` and the owners that are `meant` by it, and says so. Returns whether any was held.
 async fn release_by_name(
     connection: &mut PgConnection,
     channel: &ChannelName,
     name: &str,
+    meant: &[String],
     by: &Operator,
 ) -> Result<bool, sqlx::Error> {
     // The name itself is held if it is a customer's, or if it was held before a receiver had it.
-    let meant = owners_meant(connection, channel, name).await?;
     let others: Vec<&str> = meant.iter().map(String::as_str).filter(|owner| *owner != name).collect();
 
     // A customer's pause ends only if there is no operator's hold that the command could mean.
@@ -345,6 +345,22 @@ async fn release_by_name(
         report_remaining_holds(connection, channel, &owners).await?;
     }
     Ok(is_released)
+}
+
+/// Says on stderr if the person's address is still held after the release of her account, or the other way round.
+async fn report_other_holds_of_person(
+    connection: &mut PgConnection,
+    channel: &ChannelName,
+    name: &str,
+) -> Result<(), sqlx::Error> {
+    let owners = owners_meant(connection, channel, name).await?;
+    if !read_hold_kinds(connection, channel, &Vec::from_iter(owners.iter().map(String::as_str))).await?.is_empty() {
+        let person = shell_quote(name);
+        print_stderr(format!(
+            "some mail of {person} is still held under another name; see `postrider deliveries held`"
+        ));
+    }
+    Ok(())
 }
 
 /// The kind of hold of each of `owners` that is held.

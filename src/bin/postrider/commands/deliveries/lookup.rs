@@ -95,8 +95,22 @@ pub(super) async fn resolve_owner_aliases(
     name: &str,
 ) -> Result<BTreeSet<String>, sqlx::Error> {
     let receivers = receivers_named(connection, channel, name).await?.into_iter().map(|receiver| receiver.id);
-    let meant = owners_meant(connection, channel.unwrap_or(&Email::channel_name()), name).await?;
+    let meant = match owners_meant(connection, channel.unwrap_or(&Email::channel_name()), name).await {
+        // A list of all channels shows each meaning of a name.
+        Err(sqlx::Error::InvalidArgument(_)) if channel.is_none() => {
+            vec![sqlx::query_scalar("select postrider.account_id($1)::text").bind(name).fetch_one(connection).await?]
+        }
+        meant => meant?,
+    };
     Ok(receivers.chain(meant).filter(|owner| owner != name).collect())
+}
+
+/// The failure of a search for the owners that `--owner` means.
+pub(super) fn owner_failure(name: &str) -> impl Fn(sqlx::Error) -> Failure {
+    move |error| match error {
+        sqlx::Error::InvalidArgument(why) => Failure::new(Exit::Usage, format!("--owner {}: {why}", shell_quote(name))),
+        error => super::query_failure("looking for the owner")(error),
+    }
 }
 
 /// The owner that `--owner` means, for a command that changes the deliveries of one owner.
@@ -108,8 +122,7 @@ pub(super) async fn resolve_single_owner(
     let Some(name) = owner else { return Ok(None) };
     let Some(channel) = channel else { return Ok(Some(name.to_owned())) };
 
-    let mut owners =
-        owners_meant(connection, channel, name).await.map_err(super::query_failure("looking for the owner"))?;
+    let mut owners = owners_meant(connection, channel, name).await.map_err(owner_failure(name))?;
     // A person's mail has several owners, but usually only one of them has deliveries.
     if owners.len() > 1 && is_mail(channel) {
         let mut in_use = Vec::new();

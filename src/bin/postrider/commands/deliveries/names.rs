@@ -27,15 +27,17 @@ pub(super) struct OwnerNames {
 }
 
 impl OwnerNames {
-    /// Reads the name of each owner's receiver or account, or else the address of one of its mails.
+    /// Reads the name of each owner's receiver or account, or else the address of its hold or of one of its mails.
     pub(super) async fn read(connection: &mut PgConnection, owners: &[(&str, &str)]) -> Result<Self, sqlx::Error> {
         // $1 and $2 are parallel arrays: the channel and the id of each owner of mail.
         let address_query = sqlx::query_as(
             "select o.channel, o.owner, m.address
                from rows from (pg_catalog.unnest($1::text[]), pg_catalog.unnest($2::text[])) as o (channel, owner)
-              cross join lateral (select d.payload #>> '{message,address}' from postrider.deliveries d
-                                   where d.channel = o.channel and d.owner = o.owner and d.status <> 'succeeded'
-                                   order by d.status limit 1) as m (address)
+              cross join lateral (select coalesce(
+                    (select h.address from postrider.delivery_holds h where h.channel = o.channel and h.owner = o.owner),
+                    (select d.payload #>> '{message,address}' from postrider.deliveries d
+                      where d.channel = o.channel and d.owner = o.owner and d.status <> 'succeeded'
+                      order by d.status limit 1)) offset 0) as m (address)
               where m.address is not null",
         );
         let (channels, mail_owners): (Vec<&str>, Vec<&str>) =

@@ -326,7 +326,10 @@ async fn sealed_mail_can_be_retried_until_its_own_max_age() {
     run(&["deliveries", "retry", &ids[4], "--database-url", &url]).await.failed(5, &["content was erased"]);
     let retry = ["deliveries", "retry", "--channel", "email", "--include", "bounced", "--yes", "--database-url", &url];
     let retried = run(&retry).await;
-    assert!(retried.stderr.contains("left out: Erased: 1.") && retried.stdout == "retried 2 deliveries\n", "{retried:?}");
+    assert!(
+        retried.stderr.contains("left out: Erased: 1.") && retried.stdout == "retried 2 deliveries\n",
+        "{retried:?}"
+    );
     run(&["deliveries", "cancel", "--channel", "email", "--yes", "--database-url", &url]).await.ok();
     assert_eq!(database.scalar::<String>(kept).await, "cancelled expired refused waits");
 }

@@ -56,7 +56,8 @@ async fn a_template_that_no_running_replica_has_is_refused_and_nothing_is_record
 
     let fields = json!({ "handle": "ada", "page": "https://mill.example" });
     for seal in [true, false] {
-        let mail = |name| json!({ "recipients": ["ada@rcpt.example"], "template": name, "fields": fields, "seal": seal });
+        let mail =
+            |name| json!({ "recipients": ["ada@rcpt.example"], "template": name, "fields": fields, "seal": seal });
         api.send("POST /mail", mail("farewell")).await.refused(422, "there is no template farewell");
         api.send("POST /mail", mail("address_added")).await.is(202);
     }
