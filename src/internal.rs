@@ -52,7 +52,7 @@ pub mod admin_link {
 pub mod checks {
     #[cfg(feature = "cli")]
     pub use crate::service::checks::direct_mail;
-    pub use crate::service::checks::{activity, check, queue, receivers, server, settings, take_over};
+    pub use crate::service::checks::{activity, check, queue, receivers, server, settings, take_over, templates};
 }
 
 /// Connects and migrates, with failures that name the setting to change.

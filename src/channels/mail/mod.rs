@@ -78,6 +78,8 @@ pub use self::announcement::{Announcement, AnnouncementPayload};
 pub use self::custom::Mail;
 #[cfg(fuzzing)]
 pub use self::custom::fuzzed_message;
+#[cfg(feature = "embed")]
+pub(crate) use self::custom::waiting::{TemplateFit, sample_waiting_mail, try_templates};
 pub use self::dkim::{DkimError, DkimSigner};
 #[cfg(feature = "embed")]
 pub(crate) use self::email::deliveries_for_event;

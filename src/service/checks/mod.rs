@@ -12,3 +12,4 @@ pub mod server;
 pub mod settings;
 pub(super) mod start;
 pub mod take_over;
+pub mod templates;

@@ -145,6 +145,13 @@ impl Settings {
         Ok(mailers)
     }
 
+    /// A mailer that builds mail from any sender, and neither signs nor sends it.
+    pub(crate) fn mailer_without_relay(&self) -> Result<Mailer, Failure> {
+        let from = self.default_sender(&self.default_mail_host())?;
+        let renderer = self.build_renderer(&self.build_letterhead(&from, self.build_link_pages()?.as_ref()))?;
+        Ok(Mailer::new(from, renderer, None).with_any_domain().with_seal_keys(self.read_seal_keys()?))
+    }
+
     /// The relays without the channels, for a test login. `None` if no relay is configured.
     pub(crate) fn build_relay_check_client(&self) -> Result<Option<Smtp>, Failure> {
         let from = self.default_sender(&self.default_mail_host())?;

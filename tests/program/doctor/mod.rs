@@ -2,6 +2,7 @@
 
 mod privileges;
 mod seal_keys;
+mod templates;
 
 use std::collections::BTreeMap;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
 use postrider::Settings;
-use postrider::internal::checks::take_over;
+use postrider::internal::checks::{take_over, templates};
 use postrider::internal::webhook_key;
 use postrider::queue::{connect_options, pool_options};
 use sqlx::postgres::{PgConnectOptions, PgListener};
@@ -75,6 +75,7 @@ async fn run_connected_checks(
         if !lacks_rights {
             checks.extend(run_with_timeout("replicas", replicas::run_checks(connection)).await);
             checks.extend(run_with_timeout("seal keys", seal_keys::run_checks(connection, serve)).await);
+            checks.extend(run_with_timeout("templates", templates::run_checks(connection, serve)).await);
             // The check of the settings reports a key that cannot be read.
             if let Ok(Some(key)) = webhook_key(&serve.webhook_key) {
                 checks.extend(run_with_timeout("webhook key", receivers::check_webhook_key(connection, &key)).await);

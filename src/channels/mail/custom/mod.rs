@@ -5,6 +5,8 @@ mod arguments;
 mod parts;
 mod record;
 mod seal_checks;
+#[cfg(feature = "embed")]
+pub(super) mod waiting;
 
 use std::time::Duration;
 
