@@ -37,7 +37,20 @@ class Excepted:
     edits: list[tuple[str, str, str]]
 
 
-EXCEPTED: list[Excepted] = []
+UNKNOWN_TEMPLATE = """    "there is no template": [
+      {"template": "unknown"}
+    ],
+"""
+EXCEPTED: list[Excepted] = [
+    Excepted(
+        [
+            "python_verdicts.py: test_sealed_and_unsealed_content_get_the_verdicts_of_the_vectors",
+            "content.test.ts: sealed and unsealed content get the verdicts of the vectors",
+        ],
+        "Mail with a template that no replica has is recorded and waits. The release refused it.",
+        [("mail_verdicts.json", UNKNOWN_TEMPLATE, "")],
+    ),
+]
 
 
 def output(*command: str | Path) -> bytes:
