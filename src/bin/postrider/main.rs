@@ -76,6 +76,7 @@ fn main() -> ExitCode {
     match &mut arguments.command {
         Command::Serve { settings, .. } => settings.admin_accounts = admin_accounts,
         Command::Doctor(doctor) => doctor.serve.admin_accounts = admin_accounts,
+        Command::AdminLink(link) => link.has_accounts_variable = admin_accounts.is_some(),
         _ => {}
     }
 

@@ -1,6 +1,5 @@
 //! `postrider serve`: a host that only delivers. It adds signals and a private PostgreSQL to the library's service.
 
-mod admin_link;
 mod dev;
 mod reload;
 mod start;
@@ -17,7 +16,6 @@ use postrider::{Postrider, Settings};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::signal::unix::SignalKind;
 
-use self::admin_link::print_link_or_command;
 pub(super) use self::dev::{DevArguments, run as dev};
 use self::reload::reload;
 use self::start::{StartResult, start_unless_interrupted};
@@ -27,6 +25,7 @@ use crate::database_guard::{DatabaseGuard, GuardedCommand};
 use crate::failure::{Exit, Failure};
 use crate::login::login_name;
 use crate::public_listen::{PublicListenArguments, describe_public_routes};
+use crate::serve_client::connectable_address;
 use crate::signals::{ShutdownSignals, listen};
 use crate::stderr::print_stderr;
 
@@ -79,9 +78,6 @@ pub(super) async fn run(
     running.print_banner(settings);
 
     let reloading = async {
-        if let Some(address) = running.post.address().filter(|_| admin_page::needs_link(settings)) {
-            print_link_or_command(global, &running.database, address, local_operator()).await;
-        }
         loop {
             hangups.recv().await;
             reload(&running.post, global, public).await;
@@ -104,7 +100,7 @@ fn standalone_builder(settings: Settings) -> Builder {
     Postrider::builder(settings).install_metrics().local_operator(local_operator())
 }
 
-/// The author of actions on an open admin page, or after the link that `serve` prints.
+/// The author of actions on an open admin page.
 fn local_operator() -> Option<Operator> {
     login_name().and_then(Operator::new).or_else(|| Operator::new("local operator"))
 }
@@ -128,6 +124,11 @@ impl RunningService {
         print_stderr(format!(
             "  listening on http://{address}: {admin}/jwks.json, /metrics, /health/ready, /health/actors"
         ));
+        // No link is printed, because even a terminal may be a container's log.
+        if admin_page::needs_link(settings) {
+            let address = connectable_address(address);
+            print_stderr(format!("  for a link to the admin page, run `postrider admin-link --listen {address}`"));
+        }
     }
 
     /// Waits until a part ends by itself.

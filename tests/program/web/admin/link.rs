@@ -182,16 +182,28 @@ async fn an_open_page_needs_no_link_and_only_a_loopback_address() {
 
 #[tokio::test]
 #[ignore = "needs third-party programs: make test-peers"]
-async fn serve_prints_a_link_on_a_terminal_unless_its_log_is_json() {
-    let (scratch, database) = (temp_dir(), support::granted_database().await);
-    let show = async |format| {
-        let program = with_variables("serve", &database.url(), &[("POSTRIDER_LOG_FORMAT", format)]);
-        on_terminal(&program, "admin-link", "\x03").await.drawn
-    };
-    assert!(!show("json").await.contains("link="));
+async fn serve_names_the_command_and_makes_no_link_even_on_a_terminal() {
+    let database = support::granted_database().await;
+    let program = with_variables("serve", &database.url(), &[]);
+    let drawn = on_terminal(&program, "admin-link", "\x03").await.drawn;
 
-    let drawn = show("text").await;
-    let path = &drawn[drawn.find("/admin/login?link=").unwrap()..].lines().next().unwrap().trim();
-    let serve = start(&scratch, &database, &[]).await;
-    assert!(!session(&send(&serve, &format!("GET {path}"), &[], "").await).is_empty());
+    assert!(!drawn.contains("link="), "{drawn}");
+    assert_eq!(database.scalar::<i64>("select count(*) from postrider.api_tokens").await, 0);
+}
+
+#[tokio::test]
+async fn the_command_makes_no_link_if_its_settings_have_accounts() {
+    let database = support::granted_database().await;
+    let command = async |variable, value| {
+        let mut program = support::program::command(&["admin-link", "--database-url", &database.url()]);
+        program.env(variable, value);
+        run_command(program).await
+    };
+    let line = account("ada");
+
+    for (variable, value) in [(ACCOUNTS, line.as_str()), ("POSTRIDER_ADMIN_CREDENTIALS", "accounts.txt")] {
+        command(variable, value).await.failed(2, &["accepts no links", "http://127.0.0.1:8642/admin"]);
+        assert!(command(variable, "").await.ok().contains("link="));
+    }
+    assert_eq!(database.scalar::<i64>("select count(*) from postrider.api_tokens").await, 2);
 }
