@@ -11,7 +11,7 @@ use sqlx::{Postgres, Transaction};
 use super::Api;
 use super::idempotency::IdempotencyKey;
 use super::problem::ApiError;
-use super::tokens::{Permission, Token};
+use super::tokens::{self, Permission, Token};
 use crate::customer::{Caller, ConnectionWithPermit};
 use crate::queue::Operator;
 
@@ -40,7 +40,7 @@ impl<S: Sync> FromRequestParts<S> for ApiContext {
 
 impl ApiContext {
     pub(super) fn new(api: &Arc<Api>, token: Token, idempotency: IdempotencyKey, body_bytes: usize) -> Self {
-        let author = Operator::new(format!("token {}", token.name)).unwrap_or_else(|| Operator::from_static("token"));
+        let author = Operator::new(tokens::author(&token.name)).unwrap_or_else(|| Operator::from_static("token"));
         let caller = Caller::new(Arc::clone(&api.config), token.customer.clone(), author);
         Self { api: Arc::clone(api), token, caller, idempotency, body_bytes }
     }

@@ -53,7 +53,7 @@ struct NewToken {
     /// The name that your service sends events with.
     #[schema(examples("acme"))]
     customer: String,
-    /// Default: an hour. It expires no later than the token that adds it.
+    /// Default: an hour. It ends sooner if the token that adds it expires or is revoked.
     #[schema(minimum = 1, maximum = 31622400)]
     #[serde(default, deserialize_with = "whole_number")]
     expires_in_seconds: Option<u32>,
@@ -122,6 +122,9 @@ async fn add(context: ApiContext, Json(new): Json<NewToken>) -> Result<(StatusCo
     };
 
     let mut transaction = context.begin().await?;
+    if !tokens::lock_against_revocation(&mut transaction, &context.token).await? {
+        return Err(ApiError::invalid_token("the token was revoked; get a new one"));
+    }
     let issued =
         tokens::issue(&mut transaction, id, &name, &scope, context.token.expires_at, &context.operator()).await;
     let (details, token) = issued.map_err(to_api_error)?;

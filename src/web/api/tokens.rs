@@ -318,19 +318,76 @@ pub(super) async fn list_customer_tokens(
     Ok(page.fetch_all(connection).await?.into_iter().map(Token::from).collect())
 }
 
-/// Revokes a token. Every replica refuses the next request with it. Returns false if no token has this name.
+/// Revokes a token, and the customers' tokens that it has added. Every replica refuses the next request with any of
+/// them.
+///
+/// It also revokes those if their backend's token is gone, as it is after a tenant has moved to another database.
+/// Returns false if there was nothing to revoke.
 ///
 /// # Errors
 /// The database failed.
 pub async fn revoke(connection: &mut PgConnection, name: &str, by: &Operator) -> Result<bool, sqlx::Error> {
+    Ok(revoke_and_count(connection, name, by).await?.is_some())
+}
+
+/// Like [`revoke`]. Returns the number of added tokens that were revoked, or `None` if there was nothing to revoke.
+///
+/// # Errors
+/// The database failed.
+#[doc(hidden)]
+pub async fn revoke_and_count(
+    connection: &mut PgConnection,
+    name: &str,
+    by: &Operator,
+) -> Result<Option<u64>, sqlx::Error> {
     let mut transaction = connection.begin().await?;
-    let delete = sqlx::query("delete from postrider.api_tokens where name = $1").bind(name);
-    if delete.execute(&mut *transaction).await?.rows_affected() == 0 {
-        return Ok(false);
+    let delete = concat!("delete from postrider.api_tokens t where t.name = $1 returning ", token_columns_sql!());
+    let row: Option<TokenRow> = sqlx::query_as(delete).bind(name).fetch_optional(&mut *transaction).await?;
+    let token = row.map(Token::from);
+
+    // This is a later statement, so it also sees a token whose request has held up the deletion above.
+    let added_count = match &token {
+        Some(Token { customer: Some(_), .. }) => 0,
+        token => revoke_added(&mut transaction, name, token.as_ref().map(|token| token.id)).await?,
+    };
+    if token.is_none() && added_count == 0 {
+        return Ok(None);
     }
-    log_action(&mut transaction, "token_revoked", &json!({ "name": name, "by": by.name() })).await?;
+
+    let mut action = json!({ "name": name, "by": by.name() });
+    if added_count > 0 {
+        action["added_tokens"] = added_count.into();
+    }
+    log_action(&mut transaction, "token_revoked", &action).await?;
     transaction.commit().await?;
-    Ok(true)
+    Ok(Some(added_count))
+}
+
+/// Deletes the tokens that the token `name` has added, and returns their number.
+///
+/// They are known by their author. Unlike an id, it is in the rows of every release, and keeps its meaning in a copy to
+/// another database.
+async fn revoke_added(transaction: &mut PgConnection, name: &str, id: Option<Uuid>) -> Result<u64, sqlx::Error> {
+    // `erase` appends the end of the id to a name that had an address, but not to the author that repeats the name.
+    let id_end = id.map(|id| format!("-{}", &id.to_string()[24..]));
+    let short_name = id_end.and_then(|end| name.strip_suffix(&end)).unwrap_or(name);
+
+    let delete = sqlx::query("delete from postrider.api_tokens where created_by in ($1, $2) and customer is not null");
+    Ok(delete.bind(author(name)).bind(author(short_name)).execute(transaction).await?.rows_affected())
+}
+
+/// The author of the actions of the token `name`.
+pub(super) fn author(name: &str) -> String {
+    format!("token {name}")
+}
+
+/// Makes a revocation of `token` wait for this transaction. Returns false if it is revoked already.
+pub(super) async fn lock_against_revocation(
+    transaction: &mut PgConnection,
+    token: &Token,
+) -> Result<bool, sqlx::Error> {
+    let lock = sqlx::query("select from postrider.api_tokens t where t.id = $1 for key share").bind(token.id);
+    Ok(lock.fetch_optional(transaction).await?.is_some())
 }
 
 /// Revokes a customer's token by its id, in the caller's transaction. Returns false if there is none.

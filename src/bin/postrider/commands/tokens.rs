@@ -54,7 +54,7 @@ pub(crate) enum TokensCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Revoke a token. Every replica refuses it at once.
+    /// Revoke a token, and the customers' tokens that it has added. Every replica refuses them at once.
     Revoke {
         /// The token's name.
         name: String,
@@ -89,15 +89,17 @@ async fn run_on_connection(connection: &mut PgConnection, command: &TokensComman
             if *json { to_json(&listed) } else { Ok(render_table(listed)) }
         }
         TokensCommand::Revoke { name, by } => {
-            if !tokens::revoke(connection, name, &by.operator_or_uid()?)
-                .await
-                .map_err(query_failure("revoking the token"))?
-            {
+            let revoked = tokens::revoke_and_count(connection, name, &by.operator_or_uid()?).await;
+            let Some(added_count) = revoked.map_err(query_failure("revoking the token"))? else {
                 // The argument is not repeated, because it may be the token itself.
                 let unknown = Failure::new(Exit::NotFound, "no token has this name");
                 return Err(unknown.advise("see `postrider tokens list`"));
-            }
+            };
+
             print_stderr(format!("revoked the token {name}"));
+            if added_count > 0 {
+                print_stderr(format!("customers' tokens that it had added, and that are revoked too: {added_count}"));
+            }
             Ok(String::new())
         }
     }

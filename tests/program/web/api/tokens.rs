@@ -5,6 +5,8 @@ use postrider::web::api::tokens::{self, Permission, Scope};
 use serde_json::json;
 
 use super::{ApiServer, Client};
+use support::eventually;
+use support::program::TIMEOUT;
 
 #[tokio::test]
 async fn a_backend_adds_lists_and_revokes_customers_tokens_and_they_expire_by_the_databases_clock() {
@@ -118,4 +120,53 @@ async fn a_token_for_events_from_rust_only_sends_but_one_of_an_earlier_release_k
     let earlier = site.token(&["earlier"]).await;
     site.sql("update postrider.api_tokens set permissions = '{events}' where name = 'earlier'").await;
     Client { serve: &serve, token: &earlier }.ask("GET /endpoints").await.is(200);
+}
+
+#[tokio::test]
+async fn revoking_a_token_revokes_those_that_it_has_added_and_no_others() {
+    let site = ApiServer::new().await;
+    let serve = site.serve_idle(&[]).await;
+    let status = async |token: &str| Client { serve: &serve, token }.ask("GET /endpoints").await.status;
+    let by_hand = site.token(&["acme", "--customer", "acme"]).await;
+    let mut sessions = Vec::new();
+    for name in ["portal", "ada@rcpt.example", "moved", "portal-2"] {
+        let token = site.token(&[name, "--allow", "tokens"]).await;
+        let added = Client { serve: &serve, token: &token }.send("POST /tokens", json!({ "customer": "acme" })).await;
+        sessions.push(added.is(201)["token"].as_str().unwrap().to_owned());
+    }
+
+    site.run(&["erase", "--address", "ada@rcpt.example", "--yes"]).await.ok();
+    let erased = site.sql("select name from postrider.api_tokens where name like 'erased-%'").await;
+    // A tenant's tokens are copied to another database without the backend's.
+    site.sql("delete from postrider.api_tokens where name = 'moved'").await;
+
+    for (name, session) in ["portal", &erased, "moved"].into_iter().zip(&sessions) {
+        assert_eq!(status(session).await, 200, "{name}");
+        let revoked = site.run(&["tokens", "revoke", name]).await;
+        assert!(revoked.stderr.contains("revoked too: 1"), "{revoked:?}");
+        assert_eq!(status(session).await, 401, "{name}");
+    }
+    assert_eq!([status(&by_hand).await, status(&sessions[3]).await], [200, 200]);
+    site.run(&["tokens", "revoke", "portal"]).await.failed(3, &["no token has this name"]);
+}
+
+#[tokio::test]
+async fn a_request_that_meets_the_revocation_of_its_token_adds_no_token() {
+    let site = ApiServer::new().await;
+    let serve = site.serve_idle(&[]).await;
+    let token = site.token(&["portal", "--allow", "tokens"]).await;
+    site.token(&["other"]).await;
+    let mut revocation = site.database.pool().begin().await.unwrap();
+    assert!(tokens::revoke(&mut revocation, "portal", &Operator::new("kim").unwrap()).await.unwrap());
+
+    let commit = async {
+        let waits = "select exists (select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock')";
+        eventually(TIMEOUT, "the request waits", async || site.database.scalar::<bool>(waits).await).await;
+        revocation.commit().await.unwrap();
+    };
+    let portal = Client { serve: &serve, token: &token };
+    let (answer, ()) = tokio::join!(portal.send("POST /tokens", json!({ "customer": "acme" })), commit);
+
+    answer.refused(401, "revoked");
+    assert_eq!(site.sql("select count(*) from postrider.api_tokens").await, "1");
 }
