@@ -8,6 +8,5 @@
 pub(crate) mod channel;
 pub(crate) mod recorder;
 pub(crate) mod subsystem;
-pub(crate) mod switched_off;
 pub mod testing;
 mod wake;

@@ -24,6 +24,7 @@ struct RecipientRow {
     #[sqlx(flatten)]
     stream: StreamRow,
     email: Option<String>,
+    external_id: Option<String>,
 }
 
 impl StreamRow {
@@ -53,7 +54,8 @@ async fn find_recipients(
     account: AccountId,
 ) -> Result<Vec<StreamRecipient>, sqlx::Error> {
     let rows: Vec<RecipientRow> = statement::query_as(
-        "select s.id, s.audience, s.endpoint, s.secret, s.algorithm, s.subject_format, s.status, e.address as email
+        "select s.id, s.audience, s.endpoint, s.secret, s.algorithm, s.subject_format, s.status, e.address as email,
+                (select a.external_id from postrider_identity.accounts a where a.id = $2) as external_id
            from postrider_identity.event_streams s
            left join postrider_identity.email_addresses e
              on s.subject_format = 'email' and e.account_id = $2 and e.is_primary
@@ -66,7 +68,9 @@ async fn find_recipients(
     .await?;
     rows.into_iter()
         .map(|row| {
-            Ok(StreamRecipient { stream: row.stream.into_stream()?, sub: account.to_string(), email: row.email })
+            // Receivers know an account from `put_account` by the host's id, and have never seen the UUID of its copy.
+            let sub = row.external_id.unwrap_or_else(|| account.to_string());
+            Ok(StreamRecipient { stream: row.stream.into_stream()?, sub, email: row.email })
         })
         .collect()
 }

@@ -22,7 +22,8 @@ begin
            from postrider_identity.oidc_session_clients t
            join postrider_identity.oidc_clients c on c.id = t.client_id
           where t.session_id = session and c.backchannel_logout_uri is not null;
-        perform postrider.tell_streams('session-revoked', account::text, '{"reason": "the account was deleted"}', session::text);
+        perform postrider.tell_streams('session-revoked', coalesce(hosts_id, account::text),
+                                       '{"reason": "the account was deleted"}', session::text);
     end loop;
     perform postrider.erase_deliveries(array(
         select d.id from postrider.deliveries d

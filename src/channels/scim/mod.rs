@@ -54,6 +54,8 @@ mod provision;
 mod quirks;
 mod reading;
 mod receivers;
+#[cfg(feature = "embed")]
+pub(crate) mod recording;
 pub(crate) mod remaining_access;
 mod remote_ids;
 mod request;

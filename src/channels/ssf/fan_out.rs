@@ -15,7 +15,7 @@ use crate::identity::directory::signals::{
     EventType, Initiator, RiscEvent, SecurityEvent, SubjectClaim, SubjectFormat,
 };
 use crate::identity::directory::{EventStream, StreamDelivery, StreamDirectory, StreamRecipient};
-use crate::model::delivery::NewDelivery;
+use crate::model::delivery::{MAX_KEY_BYTES, NewDelivery};
 use crate::model::event::Occurred;
 use crate::model::event::RecordError;
 
@@ -24,16 +24,17 @@ pub(crate) struct StreamMessage {
     pub(crate) stream: StreamId,
     /// The account that the event is about, and its `sub` at this receiver; `None` if it is about the stream.
     pub(crate) account: Option<(AccountId, String)>,
+    /// The subject of the delivery: the account or the stream.
+    about: String,
     destination: String,
     payload: StoredSetPayload,
 }
 
 impl StreamMessage {
-    /// The delivery. The stream is the owner, and the subject is the account or the stream.
+    /// The delivery. The stream is the owner.
     pub(crate) fn to_delivery(&self) -> Result<NewDelivery, RecordError> {
-        let owner = self.stream.to_string();
-        let subject = self.account.as_ref().map_or_else(|| owner.clone(), |(account, _)| account.to_string());
-        Ok(NewDelivery::new(owner, self.destination.as_str(), &self.payload)?.about(subject)?)
+        let delivery = NewDelivery::new(self.stream.to_string(), self.destination.as_str(), &self.payload)?;
+        Ok(delivery.about(self.about.as_str())?)
     }
 }
 
@@ -96,6 +97,14 @@ impl AccountEvent {
     }
 }
 
+/// Whether any stream could get a token for `event`.
+#[cfg(feature = "embed")]
+pub(crate) fn concerns_streams(event: &Occurred<'_>) -> bool {
+    AccountEvent::from_event(event).is_some()
+        || event.of::<StreamVerificationRequested>().is_some()
+        || event.of::<StreamUpdated>().is_some()
+}
+
 /// The tokens for an event, one for each stream whose receiver asked for it. `destination` chooses the streams: it
 /// returns `None` for those of another channel. Events that are not for receivers have no tokens.
 pub(crate) async fn build_stream_messages(
@@ -115,7 +124,7 @@ pub(crate) async fn build_stream_messages(
             subject_claim: SubjectClaim::default(),
         };
         let destination = destination(&stream.delivery)?.to_owned();
-        Some(StreamMessage { stream: stream.id, account: None, destination, payload })
+        Some(StreamMessage { stream: stream.id, account: None, about: stream.id.to_string(), destination, payload })
     };
 
     if let Some(account_event) = AccountEvent::from_event(event) {
@@ -132,6 +141,9 @@ pub(crate) async fn build_stream_messages(
         for StreamRecipient { stream, sub, email } in recipients {
             let subject = build_subject(stream.subject_format, sub.clone(), email, account_event.session);
             if let Some(mut message) = build_message(&stream, subject, account_event.event.clone()) {
+                // `tell_streams` uses the `sub` too, and a retry finds a later event only under the same subject.
+                let is_about_sub = directory.reads_reference_tables() && sub.len() <= MAX_KEY_BYTES;
+                message.about = if is_about_sub { sub.clone() } else { account_event.account.to_string() };
                 message.account = Some((account_event.account, sub));
                 message.payload.subject_claim = directory.subject_claim(connection, stream.id).await?;
                 messages.push(message);

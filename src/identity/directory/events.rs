@@ -102,9 +102,9 @@ impl Event for SessionRevoked {
 /// A credential of an account was created, changed, revoked or deleted. The reference domain records this event with
 /// its notices about passkeys. A host records it for every other kind of credential, for example a password.
 ///
-/// The setting `ssf` names the user by the UUID in `account`, and refuses this event if Postrider's tables lack that
-/// account. If the `sub` of your ID tokens is an id of your own, build the channel with your own `StreamDirectory`, or
-/// call `postrider.tell_streams`:
+/// Streams know an account from `put_account` by the id that you passed there, and any other by the UUID in `account`.
+/// The setting `ssf` refuses this event if Postrider's tables lack the account. For such a user, build the channel with
+/// your own `StreamDirectory`, or call `postrider.tell_streams`:
 ///
 /// ```
 /// # async fn host(transaction: &mut sqlx::PgConnection) -> Result<(), sqlx::Error> {
@@ -132,7 +132,7 @@ impl Event for CredentialChanged {
 
 /// An account was disabled.
 ///
-/// If your users have ids of your own, call `postrider.tell_streams` instead, as [`CredentialChanged`] shows.
+/// If Postrider's tables lack the account, call `postrider.tell_streams` instead, as [`CredentialChanged`] shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct AccountDisabled {
     /// The disabled account.
@@ -147,7 +147,7 @@ impl Event for AccountDisabled {
 
 /// A disabled account was enabled again.
 ///
-/// If your users have ids of your own, call `postrider.tell_streams` instead, as [`CredentialChanged`] shows.
+/// If Postrider's tables lack the account, call `postrider.tell_streams` instead, as [`CredentialChanged`] shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct AccountEnabled {
     /// The enabled account.

@@ -1,6 +1,6 @@
-//! Records the logouts and the mail of events in a process that lacks the key to send them.
+//! Records the deliveries of events in a process that lacks the key or the setting to send them.
 //!
-//! Recording needs no key, so the deliveries wait for a replica that has it. These channels have no actors.
+//! Recording needs neither, so the deliveries wait for a replica that can send them. These channels have no actors.
 //!
 //! A host without the key may also have no use for the channel. A sign-out must not fail, so an event causes no
 //! delivery here if the directory lacks the method, or if Postrider's tables of accounts are out of reach.
@@ -14,8 +14,9 @@ use uuid::Uuid;
 
 use super::HostComponents;
 use crate::channels::mail::links::Pages;
-use crate::channels::{Announcement, BackchannelLogout, Email, logout, mail};
+use crate::channels::{Announcement, BackchannelLogout, Email, Scim, SsfPoll, SsfPush, logout, mail, scim, ssf};
 use crate::host::channel::{Channel, ChannelPolicy, Channels, Page};
+use crate::identity::ReferenceDirectory;
 use crate::identity::directory::Directory;
 use crate::identity::directory::events::{AnnouncementSent, Notified, SessionRevoked};
 use crate::model::delivery::NewDelivery;
@@ -27,6 +28,7 @@ use crate::service::settings::Settings;
 
 const LOGOUT_TABLES: &[&str] = &["oidc_session_clients", "oidc_clients"];
 const MAIL_TABLES: &[&str] = &["notifications", "accounts", "email_addresses"];
+const STREAM_TABLES: &[&str] = &["event_streams", "accounts", "email_addresses"];
 
 /// Adds the recording that `channels` lack, except where a channel of the host replaces the built-in one.
 pub(super) fn add_recording(
@@ -46,6 +48,12 @@ pub(super) fn add_recording(
         // Only a process with mail channels refuses invalid pages.
         let pages = settings.build_link_pages().ok().flatten().unwrap_or_else(Pages::without_base);
         kinds.extend([Kind::Email(Box::new(pages)), Kind::Announcement]);
+    }
+    if !settings.ssf {
+        kinds.extend([Kind::SsfPush, Kind::SsfPoll]);
+    }
+    if !settings.scim {
+        kinds.push(Kind::Scim);
     }
 
     let keyless: Vec<Arc<dyn Channel>> = kinds
@@ -67,6 +75,9 @@ enum Kind {
     Logout,
     Email(Box<Pages>),
     Announcement,
+    SsfPush,
+    SsfPoll,
+    Scim,
 }
 
 struct Keyless {
@@ -82,14 +93,36 @@ impl Keyless {
         event: &Occurred<'_>,
         reference_tables: &[&str],
     ) -> Result<bool, sqlx::Error> {
-        if !self.directory.reads_reference_tables() {
+        // Streams and destinations are in Postrider's tables, whatever the host's directory is.
+        let has_only_reference_receivers = matches!(self.kind, Kind::SsfPush | Kind::SsfPoll | Kind::Scim);
+        if !has_only_reference_receivers && !self.directory.reads_reference_tables() {
             return Ok(true);
         }
-        let can_read = can_read_tables(connection, "postrider_identity", reference_tables).await? == Some(true);
-        if !can_read {
-            self.warn_once(event, &"the schema postrider_identity is missing, or this role may not read it");
+
+        match can_read_tables(connection, "postrider_identity", reference_tables).await? {
+            Some(true) => return Ok(true),
+            Some(false) => self.warn_once(event, &"this role may not read the schema postrider_identity"),
+            // Without the schema, there is no receiver that could miss the event.
+            None if has_only_reference_receivers => {}
+            None => self.warn_once(event, &"the schema postrider_identity is missing"),
         }
-        Ok(can_read)
+        Ok(false)
+    }
+
+    /// Records for streams like `channel`, but does not refuse an event about a user of the host's own tables.
+    async fn stream_deliveries(
+        &self,
+        channel: impl Channel,
+        connection: &mut PgConnection,
+        event: &Occurred<'_>,
+    ) -> Result<Vec<NewDelivery>, RecordError> {
+        match channel.deliveries(connection, event).await {
+            Err(RecordError::Database(sqlx::Error::InvalidArgument(why))) => {
+                self.warn_once(event, &why);
+                Ok(Vec::new())
+            }
+            result => result,
+        }
     }
 
     fn ignore_missing_method<T: Default>(
@@ -124,6 +157,9 @@ impl Channel for Keyless {
             Kind::Logout => (BackchannelLogout::channel_name(), BackchannelLogout::MAX_AGE),
             Kind::Email(_) => (Email::channel_name(), Email::MAX_AGE),
             Kind::Announcement => (Announcement::channel_name(), Announcement::MAX_AGE),
+            Kind::SsfPush => (SsfPush::channel_name(), SsfPush::MAX_AGE),
+            Kind::SsfPoll => (SsfPoll::channel_name(), SsfPoll::MAX_AGE),
+            Kind::Scim => (Scim::channel_name(), Scim::MAX_AGE),
         };
         ChannelPolicy::new(name).with_max_age(max_age)
     }
@@ -137,6 +173,8 @@ impl Channel for Keyless {
             Kind::Logout => event.of::<SessionRevoked>().map(|_| LOGOUT_TABLES),
             Kind::Email(_) => event.of::<Notified>().map(|_| MAIL_TABLES),
             Kind::Announcement => None,
+            Kind::SsfPush | Kind::SsfPoll => ssf::concerns_streams(event).then_some(STREAM_TABLES),
+            Kind::Scim => scim::recording::concerns_destinations(event).then_some(scim::recording::TABLES),
         };
         if let Some(tables) = reference_tables
             && !self.can_read(connection, event, tables).await?
@@ -147,7 +185,14 @@ impl Channel for Keyless {
         let deliveries = match &self.kind {
             Kind::Logout => logout::deliveries_for_event(&*self.directory, connection, event).await,
             Kind::Email(pages) => mail::deliveries_for_event(&*self.directory, pages, connection, event).await,
-            Kind::Announcement => Ok(Vec::new()),
+            Kind::SsfPush => {
+                self.stream_deliveries(SsfPush::recording(Arc::new(ReferenceDirectory)), connection, event).await
+            }
+            Kind::SsfPoll => {
+                self.stream_deliveries(SsfPoll::new(Arc::new(ReferenceDirectory)), connection, event).await
+            }
+            Kind::Scim if reference_tables.is_some() => scim::recording::deliveries_for_event(connection, event).await,
+            Kind::Announcement | Kind::Scim => Ok(Vec::new()),
         };
         self.ignore_missing_method(event, deliveries)
     }

@@ -15,7 +15,6 @@ mod released;
 mod scim;
 mod seal_keys;
 pub(super) mod ssf;
-pub(super) mod switched_off;
 pub(crate) mod webhooks;
 
 use std::sync::Arc;
@@ -142,7 +141,6 @@ pub(super) struct StartupPlan {
     pub(super) link_keys: Option<LinkKeys>,
     /// The key that the channel has got. A second read of its file could find another.
     pub(super) webhook_key: Option<WebhookKey>,
-    pub(super) host_channels: Vec<ChannelName>,
     pub(super) host_client: LazyHttpsClient,
     pub(super) pages: PagesPlan,
     pub(super) monitor: Option<Monitor>,
@@ -217,7 +215,6 @@ impl StartupPlan {
             keys: identity.map(|identity| identity.keys),
             link_keys,
             webhook_key,
-            host_channels,
             host_client,
             pages,
             monitor: monitor::build_monitor(settings)?,

@@ -1,12 +1,15 @@
-//! A host that lacks a key records the deliveries of its events, and they wait for a replica that has it.
+//! A host that lacks a key or a setting records the deliveries of its events, and they wait for a replica that has it.
 
+use postrider::channels::ssf::{Credential, CredentialChange, Initiator};
 use postrider::identity::directory::{Directory, Notice};
 use postrider::identity::{
-    AccountId, AnnouncementDraft, AnnouncementId, AnnouncementSent, NotificationId, Notified, RevokedBy, SessionId,
-    SessionRevoked, create_account, draft_announcement, notify, send_announcement,
+    AccountChanged, AccountDisabled, AccountId, AnnouncementDraft, AnnouncementId, AnnouncementSent, CredentialChanged,
+    NotificationId, Notified, RevokedBy, SessionId, SessionRevoked, create_account, draft_announcement, notify,
+    send_announcement,
 };
 use postrider::local::mailbox::Mailbox;
-use postrider::{Key, Mail, Postrider};
+use postrider::{Key, Mail, Postrider, Recorded};
+use sqlx::AssertSqlSafe;
 use uuid::Uuid;
 
 use super::sending::{OneClient, receiver};
@@ -150,9 +153,136 @@ async fn events_fail_no_transaction_of_a_host_that_has_neither_the_key_nor_the_t
         post.recorder().record(&mut transaction, &session_revoked()).await.unwrap();
         post.recorder().record(&mut transaction, &notified).await.unwrap();
         post.recorder().record(&mut transaction, &announced).await.unwrap();
+        let disabled = AccountDisabled { account: notified.account, reason: None };
+        post.recorder().record(&mut transaction, &disabled).await.unwrap();
         transaction.commit().await.unwrap();
 
-        assert_eq!(database.scalar::<i64>("select count(*) from postrider.events").await, 3);
+        assert_eq!(database.scalar::<i64>("select count(*) from postrider.events").await, 4);
         post.shut_down().await;
     }
+}
+
+/// A pushed stream, a polled one and a SCIM destination.
+async fn add_receivers(database: &TestDatabase) {
+    let events = ["--event", "account-disabled", "--event", "session-revoked", "--event", "credential-change"];
+    let stream =
+        |name, how: &[&'static str]| [&["streams", "add", "--name", name, "--audience", name], how, &events].concat();
+    let destination =
+        ["scim", "add", "--name", "chat", "--url", "https://chat.example/scim", "--authorization", "file:chat"];
+
+    let pushed = stream("wiki", &["--url", "https://wiki.example/events"]);
+    let polled = stream("shop", &["--poll", "--authorization", "file:shop"]);
+    for words in [&pushed[..], &polled, &destination] {
+        run(&[words, &["--database-url", &database.url()]].concat()).await.ok();
+    }
+}
+
+/// Copies a user of the host's tables, and returns the event that disables her.
+async fn copy_account(database: &TestDatabase, id: &str) -> AccountDisabled {
+    database.execute(&format!("select postrider.put_account('{id}', 'ada')")).await;
+    let account = AccountId(database.scalar(&format!("select postrider.account_id('{id}')")).await);
+    AccountDisabled { account, reason: None }
+}
+
+async fn channels_of(database: &TestDatabase, recorded: &Recorded) -> String {
+    let channels = "select coalesce(string_agg(channel, ' ' order by channel), '') from postrider.deliveries";
+    database.scalar(&format!("{channels} where event_id = '{}'", recorded.event)).await
+}
+
+#[tokio::test]
+async fn a_host_without_the_settings_records_for_each_stream_and_destination_that_exists() {
+    let database = support::database().await;
+    let (settings, _dns) = no_channel().await;
+    let post = with_own_channel(&settings, &database).directory(NoMethods).start().await.unwrap();
+    let disabled = copy_account(&database, "42").await;
+    let mut connection = database.connect().await;
+    assert_eq!(post.recorder().record(&mut connection, &disabled).await.unwrap().deliveries, []);
+
+    add_receivers(&database).await;
+    let recorded = post.recorder().record(&mut connection, &disabled).await.unwrap();
+    assert_eq!(channels_of(&database, &recorded).await, "scim ssf_poll ssf_push");
+
+    let stranger = CredentialChanged {
+        account: AccountId(Uuid::new_v4()),
+        credential: Credential::Password,
+        change: CredentialChange::Update,
+        by: Initiator::User,
+    };
+    assert_eq!(post.recorder().record(&mut connection, &stranger).await.unwrap().deliveries, []);
+    post.shut_down().await;
+}
+
+#[tokio::test]
+async fn events_name_a_copied_account_as_tell_streams_does() {
+    let database = support::database().await;
+    let (settings, _dns) = no_channel().await;
+    let post = with_own_channel(&settings, &database).start().await.unwrap();
+    add_receivers(&database).await;
+    let disabled = copy_account(&database, "42").await;
+    let mut connection = database.connect().await;
+
+    database.execute("select postrider.tell_streams('account-disabled', '42')").await;
+    post.recorder().record(&mut connection, &disabled).await.unwrap();
+    let revoked = SessionRevoked { account: disabled.account, ..session_revoked() };
+    post.recorder().record(&mut connection, &revoked).await.unwrap();
+
+    let names = "select concat_ws(' ', count(*), count(distinct ordering_key), string_agg(distinct subject, ','),
+                                  string_agg(distinct jsonb_path_query_first(payload, '$.**.iss_sub') #>> '{}', ','))
+                   from postrider.deliveries where channel like 'ssf%'";
+    assert_eq!(database.scalar::<String>(names).await, "6 1 42 42");
+
+    // This id is too long for a delivery's subject.
+    database.execute("select postrider.remove_account('42')").await;
+    let long = copy_account(&database, &"ä".repeat(500)).await;
+    assert_eq!(post.recorder().record(&mut connection, &long).await.unwrap().deliveries.len(), 3);
+    post.shut_down().await;
+}
+
+#[tokio::test]
+async fn a_change_of_a_hosts_own_account_is_left_to_the_process_that_has_its_tables() {
+    let database = support::database().await;
+    let (settings, _dns) = no_channel().await;
+    let post = with_own_channel(&settings, &database).start().await.unwrap();
+    add_receivers(&database).await;
+    let copied = copy_account(&database, "42").await.account;
+    let host_has_sent = "insert into postrider.channels (name, max_age, errors, declared_at, served_from)
+                         values ('scim', '1 day', '{}', now(), '{host}')";
+    database.execute(host_has_sent).await;
+
+    for (account, mark) in [(copied, ""), (AccountId(Uuid::new_v4()), "host")] {
+        let recorded =
+            post.recorder().record(&mut database.connect().await, &AccountChanged { account }).await.unwrap();
+        let read = "select coalesce(metadata ->> 'directory', '') from postrider.deliveries";
+        assert_eq!(database.scalar::<String>(&format!("{read} where event_id = '{}'", recorded.event)).await, mark);
+    }
+    post.shut_down().await;
+}
+
+#[tokio::test]
+async fn a_missing_privilege_on_any_table_of_the_identity_schema_fails_no_transaction() {
+    let database = support::database().await;
+    let (settings, _dns) = no_channel().await;
+    let post = with_own_channel(&settings, &database).start().await.unwrap();
+    add_receivers(&database).await;
+    let disabled = copy_account(&database, "42").await;
+    database.execute("update postrider_identity.scim_destinations set is_assigned = true").await;
+
+    let role = format!("host_{}", Uuid::new_v4().simple());
+    let grants = format!(
+        "create role {role}; grant usage on schema postrider, postrider_identity to {role};
+         grant all on all tables in schema postrider, postrider_identity to {role};
+         grant execute on all functions in schema postrider to {role}"
+    );
+    let objects = "select array_agg('postrider_identity.' || tablename) || 'schema postrider_identity'::text
+                     from pg_tables where schemaname = 'postrider_identity'";
+    for object in database.scalar::<Vec<String>>(objects).await {
+        let mut transaction = database.pool().begin().await.unwrap();
+        let restrict = format!("{grants}; revoke all on {object} from {role}; set local role {role}");
+        sqlx::raw_sql(AssertSqlSafe(restrict)).execute(&mut *transaction).await.unwrap();
+
+        post.recorder().record(&mut transaction, &disabled).await.expect(&object);
+        post.recorder().record(&mut transaction, &session_revoked()).await.expect(&object);
+        transaction.rollback().await.unwrap();
+    }
+    post.shut_down().await;
 }

@@ -2,37 +2,11 @@
 
 use std::time::Duration;
 
-use postrider::identity::{AccountChanged, AccountId};
-use postrider::{NewDelivery, Postrider, WebhookEvent};
+use postrider::{NewDelivery, WebhookEvent};
 use postrider_actors::laws::channel;
 use serde_json::json;
-use uuid::Uuid;
 
-use super::{no_channel, sign, with_own_channel, with_relay};
-use support::outbound::Captured;
-
-#[tokio::test]
-async fn an_event_for_a_channel_that_is_off_is_logged_once_with_the_missing_settings() {
-    let database = support::database().await;
-    let (mut settings, _relay, _dns) = with_relay(&database).await;
-    let post = Postrider::builder(settings.clone()).start().await.unwrap();
-    let lines = async || {
-        let log = Captured::default();
-        let _capturing = log.everything_of_ours();
-        let changed = AccountChanged { account: AccountId(Uuid::new_v4()) };
-        post.recorder().record(&mut database.connect().await, &changed).await.unwrap();
-        Vec::from_iter(log.text().lines().filter(|line| line.contains("causes no delivery")).map(str::to_owned))
-    };
-    let first = lines().await;
-    assert_eq!(first.len(), 1, "{first:?}");
-    assert!(first[0].contains("account_changed") && first[0].contains("Settings.scim"), "{first:?}");
-    assert!(lines().await.is_empty());
-
-    settings.scim = true;
-    post.reload(settings).await.unwrap();
-    assert!(lines().await.is_empty());
-    post.shut_down().await;
-}
+use super::{no_channel, sign, with_own_channel};
 
 #[tokio::test]
 async fn a_channel_of_ten_minutes_starts_with_the_inherited_backoff() {
