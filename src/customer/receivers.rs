@@ -69,7 +69,7 @@ pub(crate) async fn get<K: ManagedKind>(
     list::<K>(caller, connection, query).await?.pop().ok_or_else(|| ActionError::not_found(K::NOUN))
 }
 
-/// Adds a receiver. Returns its id, and a warning if it repeats an existing one.
+/// Adds a receiver. Returns its id, and a warning if this has changed an existing one.
 pub(crate) async fn add<K: ManagedKind>(
     caller: &Caller,
     transaction: &mut PgConnection,
@@ -80,8 +80,7 @@ pub(crate) async fn add<K: ManagedKind>(
     let wanted_rate = K::apply_rights(caller, transaction, None, url, &mut settings).await?;
     checks::check_can_add_endpoint(caller, transaction).await?;
     let kind = K::default();
-    let changed = None;
-    let duplicate = kind.duplicate(transaction, changed, url, &settings).await?;
+    let duplicate = kind.duplicate(transaction, &settings).await?;
     let (id, action) = receivers::begin_adding(&kind, transaction, url, &settings, &caller.address_policy()).await?;
     checks::mark_url_as_customer_chosen(caller, transaction, &id, None).await?;
     rate::inherit_operator_rate(caller, transaction, &id).await?;

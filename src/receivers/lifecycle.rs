@@ -24,7 +24,8 @@ use crate::queue::{self, InFlightPolicy, Operator};
 /// This has an operator's rights. For a webhook customer's request, use [`Customer::add`](crate::Customer::add).
 ///
 /// # Errors
-/// A setting is missing or not valid, or the database failed.
+/// A setting is missing or not valid, or the database failed. Or the customer has an endpoint with the same URL and
+/// event types, or a client with this id has another URL.
 pub async fn add<K: ReceiverKind>(
     kind: &K,
     connection: &mut PgConnection,
@@ -67,7 +68,7 @@ pub struct Change<S> {
     pub settings: S,
 }
 
-/// The effect of a change on the receiver's pending and failed deliveries.
+/// The effects of a change, mainly on the receiver's pending and failed deliveries.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Changed {
@@ -75,6 +76,8 @@ pub struct Changed {
     pub redirected: u64,
     /// How many keep an old URL although the change named a new one.
     pub left: usize,
+    /// Whether an endpoint has another customer now, and therefore a new secret.
+    pub has_new_customer: bool,
 }
 
 /// Changes the settings that `change` names, and keeps all others.
@@ -90,7 +93,8 @@ pub struct Changed {
 ///
 /// # Errors
 /// A setting is not valid, or the database failed. Or an endpoint would keep its URL and get another customer, while
-/// deliveries of the present one are pending or failed there.
+/// deliveries of the present one are pending or failed there. Or its customer has another with the same URL and event
+/// types.
 pub async fn change<K: ReceiverKind>(
     kind: &K,
     connection: &mut PgConnection,
@@ -155,11 +159,11 @@ async fn change_endpoint<K: ReceiverKind>(
     let before = SettingsSnapshot::take::<K>(transaction, id).await?;
     kind.update(transaction, receiver, url, &change.settings).await?;
     let new = endpoint_redirect::read_address(transaction, id).await?;
-    if new.customer != old.customer {
+    let mut changed = Changed { has_new_customer: new.customer != old.customer, ..Changed::default() };
+    if changed.has_new_customer {
         endpoint_redirect::hand_over(transaction, id, &old.customer).await?;
     }
 
-    let mut changed = Changed::default();
     if redirects || url.is_some() {
         endpoint_redirect::note_redirected_urls(transaction, id, redirects).await?;
     }

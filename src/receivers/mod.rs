@@ -111,17 +111,15 @@ pub trait ReceiverKind: Receivers {
         None
     }
 
-    /// Finds out whether a new receiver, or the `changed` one, would repeat another. Returns the setting that shows it,
-    /// and the consequence. The admin page then refuses it. Scripts may mean it, so they get a warning.
+    /// Finds out whether adding a receiver would change an existing one. Returns the setting that shows it, and the
+    /// consequence. The admin page then refuses it. Scripts may mean it, so they get a warning.
     #[doc(hidden)]
     async fn duplicate(
         &self,
         connection: &mut PgConnection,
-        changed: Option<&Receiver>,
-        url: Option<&str>,
         settings: &Self::Settings,
     ) -> Result<Option<(&'static str, &'static str)>, sqlx::Error> {
-        let _ = (connection, changed, url, settings);
+        let _ = (connection, settings);
         Ok(None)
     }
 

@@ -459,7 +459,7 @@ async fn a_removed_receiver_leaves_no_hold_and_no_waiting_delivery(site: Receive
 #[tokio::test]
 async fn a_customers_name_stands_for_all_its_endpoints() {
     let site = ReceiverFixture::new(ENDPOINT).await;
-    let ids = [site.add("acme").await, site.add("acme").await];
+    let ids = [site.add("acme").await, site.try_add("acme", &site.url("other")).await.ok().trim().to_owned()];
     site.add("globex").await;
     site.record().await;
     let deliveries = async |words: &[&str]| {

@@ -46,7 +46,7 @@ async fn typed_credentials_of_an_endpoint_are_not_shown() {
         ("--headers-file", "x-one: hush\rx-two: hush\r\x04", 0),
         ("--basic-file", "ann:hush\x03", 130),
     ] {
-        let mut add = command(&["webhooks", "add", "--customer", "acme", "--url", "https://hooks.example.com/in"]);
+        let mut add = command(&["webhooks", "add", "--customer", &flag[2..], "--url", "https://hooks.example.com/in"]);
         add.args([flag, "-", "--webhook-key", &key, "--database-url", &url]);
         let seen = on_terminal(&add, "(not shown", keys).await;
         assert!(seen.code == code && seen.restored && !seen.drawn.contains("hush"), "{seen:?}");

@@ -3,6 +3,7 @@
 use async_trait::async_trait;
 use postrider_actors::DeliveryId;
 use sqlx::PgConnection;
+use url::Url;
 use uuid::Uuid;
 
 use crate::identity::{ListedClient, clients};
@@ -13,7 +14,8 @@ use crate::outbound::AddressPolicy;
 use crate::queue::TEST_SUBJECT;
 use crate::receivers::{Receiver, ReceiverError, ReceiverKind, Receivers};
 
-/// The clients that are told of logouts. Adding a client whose id exists changes that client.
+/// The clients that are told of logouts. Adding a client whose id exists changes that client, but is refused if the
+/// client would lose its URL or get another.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Clients;
 
@@ -81,15 +83,8 @@ impl ReceiverKind for Clients {
     async fn duplicate(
         &self,
         connection: &mut PgConnection,
-        changed: Option<&Receiver>,
-        _: Option<&str>,
         settings: &ClientSettings,
     ) -> Result<Option<(&'static str, &'static str)>, sqlx::Error> {
-        // A change keeps the id.
-        if changed.is_some() {
-            return Ok(None);
-        }
-
         let exists =
             sqlx::query_scalar("select exists (select from postrider_identity.oidc_clients c where c.id = $1)");
         let exists: bool = exists.bind(&settings.id).fetch_one(connection).await?;
@@ -114,6 +109,7 @@ impl ReceiverKind for Clients {
         let insert =
             "insert into postrider_identity.oidc_clients (id, name) values ($1, $1) on conflict (id) do nothing";
         sqlx::query(insert).bind(id).execute(&mut *connection).await?;
+        check_url_is_kept(connection, id, url, settings).await?;
         update_client(connection, id, url, settings).await?;
         Ok(id.to_owned())
     }
@@ -140,6 +136,29 @@ impl ReceiverKind for Clients {
         sqlx::query("delete from postrider_identity.oidc_clients where id = $1").bind(id).execute(connection).await?;
         Ok(())
     }
+}
+
+/// A second application that is added under a used id would take the logouts of the first.
+async fn check_url_is_kept(
+    connection: &mut PgConnection,
+    id: &str,
+    url: Option<&str>,
+    settings: &ClientSettings,
+) -> Result<(), ReceiverError> {
+    let lock =
+        "select c.backchannel_logout_uri from postrider_identity.oidc_clients c where c.id = $1 for no key update";
+    let stored: Option<String> = sqlx::query_scalar(lock).bind(id).fetch_one(connection).await?;
+    let Some(stored) = stored else { return Ok(()) };
+
+    // A host may have stored a URL that is not in normal form.
+    let is_kept = url.map_or(!settings.remove_url, |url| Url::parse(url) == Url::parse(&stored));
+    if is_kept {
+        return Ok(());
+    }
+    Err(ReceiverError::refused_with_hint(
+        "a client with this id has another URL, and would get no more logouts there",
+        "choose another id, or change that client: `postrider clients set`, PATCH in the API, `receivers::change` in Rust",
+    ))
 }
 
 async fn update_client(

@@ -178,8 +178,8 @@ impl WebhookSender {
         }
         let id = lease.delivery.id.to_string();
         let body = &lease.delivery.payload;
-        let signatures: Vec<String> =
-            target.signing_secrets(&self.key)?.iter().map(|secret| secret.sign(&id, *now, body)).collect();
+        let secrets = target.signing_secrets(&self.key, &lease.delivery)?;
+        let signatures: Vec<String> = secrets.iter().map(|secret| secret.sign(&id, *now, body)).collect();
         let texts = [(ID_HEADER, id), (TIMESTAMP_HEADER, now.to_string()), (SIGNATURE_HEADER, signatures.join(" "))];
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
         headers.extend(texts.into_iter().filter_map(|(name, text)| Some((name, HeaderValue::try_from(text).ok()?))));

@@ -14,7 +14,7 @@ use crate::receivers::ReceiverError;
 /// Selects the columns of [`Credentials`] from the endpoints `e`.
 macro_rules! credential_columns {
     () => {
-        "e.id, e.url, e.generation, e.header_names, e.sealed,
+        "e.id, e.url, e.generation, e.former_generations, e.header_names, e.sealed,
          (select pg_catalog.count(*) from pg_catalog.unnest(e.rotated_at || e.earlier_rotations) r (at)
            where r.at > pg_catalog.statement_timestamp() - interval '1 day')::integer as rotations"
     };
@@ -28,6 +28,9 @@ pub(super) struct Credentials {
     pub(super) generation: i32,
     /// The rotations of the last day. Each keeps one earlier generation in use.
     pub(super) rotations: i32,
+    /// The last generation of each former customer.
+    #[sqlx(json)]
+    pub(super) former_generations: BTreeMap<String, i32>,
     pub(super) header_names: Vec<String>,
     #[sqlx(json)]
     pub(super) sealed: BTreeMap<String, String>,
@@ -50,6 +53,11 @@ impl Credentials {
     /// The generations that sign messages now.
     pub(super) fn active_generations(&self) -> RangeInclusive<i32> {
         (self.generation - self.rotations).max(1)..=self.generation
+    }
+
+    /// The generations whose secrets must be kept: the active ones, and those of former customers.
+    pub(super) fn needed_generations(&self) -> Vec<i32> {
+        self.active_generations().chain(self.former_generations.values().copied()).collect()
     }
 
     /// The secrets of a generation: the stored ones, or else one for each key. Receivers are shown the first.

@@ -26,6 +26,7 @@ mod sealing;
 mod secret;
 mod send;
 mod targets;
+mod twins;
 
 pub use self::channel::Webhook;
 #[cfg(any(feature = "embed", feature = "http"))]

@@ -1,5 +1,6 @@
 //! The endpoints as receivers.
 
+use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 
 use async_trait::async_trait;
@@ -8,7 +9,8 @@ use serde::Serialize;
 use sqlx::PgConnection;
 
 use super::endpoints::{NewEndpoint, endpoint_page, insert_endpoint, validate_settings};
-use super::sealing::{store_initial_credentials, update_credentials};
+use super::sealing::{hand_over_secret, store_initial_credentials, update_credentials};
+use super::twins::refuse_twin;
 use super::{Endpoint, EndpointId, EndpointSecret, HeaderChanges, Webhook, WebhookKey, endpoint, send_test};
 use crate::model::names;
 use crate::outbound::{AddressPolicy, Destination};
@@ -23,7 +25,8 @@ pub struct Endpoints;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct EndpointSettings {
-    /// The customer or tenant, by the host's own name. A new endpoint needs it.
+    /// The customer or tenant, by the host's own name. A new endpoint needs it. Another customer gets a new secret,
+    /// and the earlier ones stop signing at once.
     pub customer: Option<String>,
     /// The types of events that it wants, such as `invoice.paid` or `invoice.*`. Default: `*`.
     pub event_types: Option<Vec<String>>,
@@ -101,36 +104,6 @@ impl ReceiverKind for Endpoints {
         settings.customer.as_deref()
     }
 
-    async fn duplicate(
-        &self,
-        connection: &mut PgConnection,
-        changed: Option<&Receiver>,
-        url: Option<&str>,
-        settings: &EndpointSettings,
-    ) -> Result<Option<(&'static str, &'static str)>, sqlx::Error> {
-        // A script may have added twins on purpose, and their other settings must stay open to change.
-        if url.is_none() && settings.customer.is_none() && settings.event_types.is_none() {
-            return Ok(None);
-        }
-
-        let url = url.and_then(|url| url::Url::parse(url).ok()).map(String::from);
-        let exists = sqlx::query_scalar(
-            "select exists (
-                 select
-                   from (select coalesce($1, old.owner), coalesce($2, old.url), coalesce($3, old.event_types, '{*}')
-                           from (select) as one_row
-                           left join postrider.webhook_endpoints old on old.id = $4::text::uuid)
-                        as new (owner, url, event_types)
-                   join postrider.webhook_endpoints e on e.owner = new.owner and e.url = new.url
-                  where e.event_types @> new.event_types and e.event_types <@ new.event_types
-                    and e.id is distinct from $4::text::uuid)",
-        );
-        let exists = exists.bind(&settings.customer).bind(url).bind(&settings.event_types);
-        let exists: bool = exists.bind(changed.map(|receiver| &receiver.id)).fetch_one(connection).await?;
-        let why = "the customer already has an endpoint with this URL and these event types, so each message would arrive twice";
-        Ok(exists.then_some(("url", why)))
-    }
-
     async fn insert(
         &self,
         connection: &mut PgConnection,
@@ -152,6 +125,7 @@ impl ReceiverKind for Endpoints {
         validate_settings(Some(endpoint.owner), Some(endpoint.event_types)).map_err(ReceiverError::refused)?;
 
         let id = insert_endpoint(connection, &endpoint, &url).await?;
+        refuse_twin(connection, id).await?;
         store_initial_credentials(connection, id, settings).await?;
         Ok(id.to_string())
     }
@@ -165,17 +139,27 @@ impl ReceiverKind for Endpoints {
     ) -> Result<(), ReceiverError> {
         validate_settings(settings.customer.as_deref(), settings.event_types.as_deref())
             .map_err(ReceiverError::refused)?;
-        let endpoint = EndpointId(receiver.id.parse().unwrap_or_default());
-        // The new customer's server must not get the former customer's login.
-        let pins_headers = settings.pins_headers || names_other_customer(connection, endpoint, settings).await?;
-        update_credentials(connection, endpoint, url, &EndpointSettings { pins_headers, ..settings.clone() }).await?;
+        let id = EndpointId(receiver.id.parse().unwrap_or_default());
+        let stored =
+            endpoint(connection, id).await?.ok_or_else(|| ReceiverError::refused("there is no such endpoint"))?;
 
-        // Failures at the old URL say nothing about the new one.
+        let mut credential_settings = settings.clone();
+        if settings.customer.as_ref().is_some_and(|customer| *customer != stored.owner) {
+            hand_over_secret(connection, id, url, settings).await?;
+            credential_settings.secret = None;
+            // The new customer's server must not get the former customer's login.
+            credential_settings.pins_headers = true;
+        }
+        update_credentials(connection, id, url, &credential_settings).await?;
+
+        // Failures at the old URL say nothing about the new one. The row leaves the index of twins until it is checked.
+        let may_become_twin = changes_customer_url_or_types(&stored, url, settings);
         sqlx::query(
             "update postrider.webhook_endpoints
                 set url = coalesce($2, url), failing_since = case when coalesce($2, url) = url then failing_since end,
                     owner = coalesce($3, owner), event_types = coalesce($4, event_types),
-                    description = coalesce($5, description), is_ordered = coalesce($6, is_ordered)
+                    description = coalesce($5, description), is_ordered = coalesce($6, is_ordered),
+                    sorted_event_types = case when not $7 then sorted_event_types end
               where id = $1::uuid",
         )
         .bind(&receiver.id)
@@ -184,8 +168,12 @@ impl ReceiverKind for Endpoints {
         .bind(&settings.event_types)
         .bind(&settings.description)
         .bind(settings.is_ordered)
+        .bind(may_become_twin)
         .execute(&mut *connection)
         .await?;
+        if may_become_twin {
+            refuse_twin(connection, id).await?;
+        }
 
         if let Some(rate) = settings.per_second {
             set_owner_rate(connection, &Webhook::channel_name(), &receiver.id, NonZeroU32::new(rate)).await?;
@@ -208,11 +196,10 @@ impl ReceiverKind for Endpoints {
     }
 }
 
-async fn names_other_customer(
-    connection: &mut PgConnection,
-    id: EndpointId,
-    settings: &EndpointSettings,
-) -> Result<bool, sqlx::Error> {
-    let Some(customer) = &settings.customer else { return Ok(false) };
-    Ok(endpoint(connection, id).await?.is_some_and(|stored| stored.owner != *customer))
+/// Twins that an earlier release has stored stay open to every other change, also if that repeats these settings.
+fn changes_customer_url_or_types(stored: &Endpoint, url: Option<&str>, settings: &EndpointSettings) -> bool {
+    let stored_types = BTreeSet::from_iter(&stored.event_types);
+    settings.customer.as_ref().is_some_and(|customer| *customer != stored.owner)
+        || url.is_some_and(|url| url != stored.url)
+        || settings.event_types.as_ref().is_some_and(|types| BTreeSet::from_iter(types) != stored_types)
 }

@@ -104,7 +104,7 @@ async fn reseal_endpoint(connection: &mut PgConnection, key: &WebhookKey, id: En
         let content: Option<Value> = credentials.unseal(key, &label)?;
         credentials.store_sealed(key, label, &content)?;
     }
-    for generation in credentials.active_generations() {
+    for generation in credentials.needed_generations() {
         // A receiver may have been shown the secret of any key. Most have that of the last, so it is shown from now on.
         let mut derived = key.derive_secrets(id, generation);
         derived.reverse();
@@ -167,6 +167,38 @@ pub(super) async fn update_credentials(
     Ok(write_credentials(connection, &credentials).await?)
 }
 
+/// Gives an endpoint a new secret, before its row gets the new customer of `settings` and the new `url`. Unlike after a
+/// rotation, no earlier secret signs the new customer's messages.
+pub(super) async fn hand_over_secret(
+    connection: &mut PgConnection,
+    id: EndpointId,
+    url: Option<&str>,
+    settings: &EndpointSettings,
+) -> Result<(), ReceiverError> {
+    let Some(mut credentials) = lock_credentials(connection, id).await? else { return Ok(()) };
+
+    if let Some(secret) = &settings.secret {
+        let key = check_sealing_key(connection, settings.key.as_ref()).await?;
+        // A customer that only gets a new name keeps its server, and may keep its secret by naming it.
+        let moves = url.is_some_and(|url| url != credentials.url);
+        if moves && credentials.signing_secrets(key).is_ok_and(|known| known.contains(secret)) {
+            let why = "the endpoint's present customer knows this secret, so the new one must not get it";
+            return Err(ReceiverError::refused_with_hint(why, "leave the secret out, and the endpoint gets a new one"));
+        }
+        credentials.store_secrets(key, credentials.generation + 1, std::slice::from_ref(secret))?;
+        write_credentials(connection, &credentials).await?;
+    }
+
+    let replace = sqlx::query(
+        "update postrider.webhook_endpoints e
+            set generation = e.generation + 1, rotated_at = null, earlier_rotations = '{}',
+                former_generations = (e.former_generations - $2::text) || pg_catalog.jsonb_build_object(e.owner, e.generation)
+          where e.id = $1",
+    );
+    replace.bind(id).bind(&settings.customer).execute(connection).await?;
+    Ok(())
+}
+
 /// Registers the changed headers with the origin of `url`. If the endpoint moves, its former origin keeps its headers,
 /// for the deliveries that still go there.
 async fn change_headers(
@@ -212,7 +244,7 @@ async fn prune_credentials(
     credentials: &mut Credentials,
     new_url: Option<&str>,
 ) -> Result<(), sqlx::Error> {
-    let mut used: HashSet<String> = credentials.active_generations().map(secrets_label).collect();
+    let mut used: HashSet<String> = credentials.needed_generations().into_iter().map(secrets_label).collect();
     used.extend(new_url.into_iter().chain([credentials.url.as_str()]).map(headers_label));
     if credentials.sealed.keys().any(|label| !used.contains(label)) {
         let unfinished = sqlx::query_scalar(

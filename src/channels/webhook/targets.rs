@@ -72,8 +72,20 @@ impl TargetEndpoint {
         }
     }
 
-    pub(super) fn signing_secrets(&self, key: &WebhookKey) -> Result<&[EndpointSecret], UnsealError> {
-        self.signing_secrets.get_or_init(|| self.credentials.signing_secrets(key).ok()).as_deref().ok_or(UnsealError)
+    /// The secrets that sign `delivery`. A former customer's message gets that customer's last secret. Its server knows
+    /// no later one, and could pass a later one's signature on to the present customer.
+    pub(super) fn signing_secrets(
+        &self,
+        key: &WebhookKey,
+        delivery: &Delivery,
+    ) -> Result<Cow<'_, [EndpointSecret]>, UnsealError> {
+        let other_customer = delivery.subject.as_ref().filter(|subject| **subject != self.customer);
+        if let Some(generation) = other_customer.and_then(|name| self.credentials.former_generations.get(name)) {
+            return self.credentials.secrets(key, *generation).map(Cow::Owned);
+        }
+
+        let secrets = self.signing_secrets.get_or_init(|| self.credentials.signing_secrets(key).ok());
+        secrets.as_deref().map(Cow::Borrowed).ok_or(UnsealError)
     }
 
     /// Whether an operator is known to have chosen `url`. Once a customer has set a URL, that holds only for a later
@@ -201,7 +213,15 @@ mod tests {
     fn after_a_customer_has_set_a_url_only_a_later_one_is_an_operators() {
         let trusted = |customer_url: Option<&str>, current: &str| {
             let (id, url, sealed) = (EndpointId(uuid::Uuid::nil()), current.to_owned(), Default::default());
-            let credentials = Credentials { id, url, generation: 1, rotations: 0, header_names: Vec::new(), sealed };
+            let credentials = Credentials {
+                id,
+                url,
+                generation: 1,
+                rotations: 0,
+                former_generations: Default::default(),
+                header_names: Vec::new(),
+                sealed,
+            };
             let target = TargetEndpoint {
                 credentials,
                 now: 0,

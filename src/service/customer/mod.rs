@@ -55,10 +55,9 @@ impl Customer {
     /// Adds an endpoint, which gets the customer's events from now on. Leave `settings.customer` and `settings.key`
     /// unset.
     ///
-    /// It also accepts a URL that the customer already has, and both endpoints then get each event.
-    ///
     /// # Errors
-    /// - `Invalid`: the URL or a setting is not valid or too long, or the URL's address is not public.
+    /// - `Invalid`: the URL or a setting is not valid or too long, the URL's address is not public, or the customer
+    ///   has an endpoint with this URL and these event types.
     /// - `Forbidden`: an operator holds one of the customer's endpoints separately, or the settings ask for order, for
     ///   more than the operator's rate or for another customer.
     /// - `Conflict`: the customer has as many endpoints as

@@ -53,6 +53,11 @@ async fn a_clients_options_are_set_and_shown() {
     let shown = ["name", "algorithm", "backchannel_logout_uri"].map(|field| shop[field].clone());
     assert_eq!(shown, ["The shop", "RS256", uri]);
     clients(&["add", "shop", "--logout-uri", "https://127.0.0.1/out"]).await.failed(2, &["address is not public"]);
+    clients(&["add", "shop", "--logout-uri", "https://SHOP.example:443/logout"]).await.ok();
+    for other in ["--logout-uri=https://wiki.example/logout", "--no-url"] {
+        clients(&["add", "shop", other]).await.failed(2, &["has another URL", "clients set"]);
+    }
+    assert!(clients(&["list", "--json"]).await.ok().contains(uri));
     clients(&["set", "nobody", "--jti", "attempt"]).await.failed(3, &["no client \"nobody\"", "clients list"]);
 }
 

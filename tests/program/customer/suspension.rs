@@ -29,7 +29,7 @@ impl Shop {
     }
 
     async fn add(&self) -> EndpointId {
-        self.acme.add(URL, EndpointSettings::default()).await.unwrap()
+        self.acme.add(&format!("{URL}/{}", uuid::Uuid::new_v4()), EndpointSettings::default()).await.unwrap()
     }
 
     async fn connect(&self) -> PgConnection {
@@ -102,7 +102,7 @@ async fn a_customers_hold_covers_each_later_endpoint_and_one_release_ends_all_of
 
     shop.add().await;
     shop.host.database.execute(INSERT).await;
-    shop.run(&["webhooks", "add", "--customer", "acme", "--url", URL]).await.ok();
+    shop.run(&["webhooks", "add", "--customer", "acme", "--url", "https://acme.example/other"]).await.ok();
     for customer in ["globex", "Acme"] {
         shop.run(&["webhooks", "add", "--customer", customer, "--url", URL]).await.ok();
     }
@@ -256,7 +256,8 @@ async fn an_endpoint_that_leaves_a_held_customer_stays_held_on_its_own() {
 async fn a_customer_whose_name_has_brackets_is_not_taken_for_another_customers_endpoint() {
     let shop = Shop::new().await;
     for country in ["UK", "US", "FR", "DE"] {
-        shop.run(&["webhooks", "add", "--customer", "Acme", "--description", country, "--url", URL]).await.ok();
+        let url = format!("{URL}/{country}");
+        shop.run(&["webhooks", "add", "--customer", "Acme", "--description", country, "--url", &url]).await.ok();
     }
 
     let former = shop.post.customer("Acme (UK)", &Operator::new("ada").unwrap()).unwrap();

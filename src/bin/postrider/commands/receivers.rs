@@ -241,8 +241,7 @@ async fn add_receiver<F: ReceiverFlags>(
     let policy = networks.policy();
     let (id, duplicate) = connection
         .run_with_retry(async |connection| {
-            let changed = None;
-            let duplicate = kind.duplicate(connection, changed, url, &settings).await?;
+            let duplicate = kind.duplicate(connection, &settings).await?;
             let added = receivers::add(kind, connection, url, &settings, &policy, &by).await;
             added.map(|id| (id, duplicate))
         })
@@ -285,7 +284,7 @@ async fn change_receiver<F: ReceiverFlags>(
     let receiver = find_receiver::<F>(connection, id).await?;
     let policy = networks.policy();
     let by = arguments.by.operator_or_uid()?;
-    let Changed { redirected, .. } = loop {
+    let Changed { redirected, has_new_customer, .. } = loop {
         let changing = connection.run_with_retry(async |connection| {
             receivers::change(&F::Kind::default(), connection, &receiver, &change, &policy, &by).await
         });
@@ -297,6 +296,10 @@ async fn change_receiver<F: ReceiverFlags>(
 
     print_stderr(format!("changed {} {}", F::Kind::NOUN, format_shell_argument::<F>(connection, &receiver).await));
     networks.reminder(arguments.url.as_deref()).into_iter().for_each(print_stderr);
+    if has_new_customer {
+        let command = format!("`postrider webhooks secret {}`", receiver.id);
+        print_stderr(format!("another customer gets a new secret, unless you name one; {command} prints it"));
+    }
     if waiting.redirect_waiting || redirected > 0 {
         print_stderr(format!("deliveries redirected: {redirected}"));
     }

@@ -27,7 +27,7 @@ impl EditableReceiver for Endpoints {
             Input::text("url", "URL", url).required().hint(url_hint),
             Input::text("customer", "Customer", endpoint.map(|endpoint| endpoint.owner.as_str()))
                 .required()
-                .hint("The name that your service sends events with. Letter case matters."),
+                .hint("The name that your service sends events with. Letter case matters. A change gives the endpoint a new secret."),
             Input::text("description", "Description", endpoint.map(|endpoint| endpoint.description.as_str())),
             Input::text("event_types", "Event types", Some(&event_types))
                 .required()

@@ -252,8 +252,8 @@ async fn save_receiver<K: EditableReceiver>(
 
     let mut connection = admin.0.pool.acquire().await?;
     let mut transaction = connection.begin_with(BEGIN_SQL).await?;
-    if let Some((input, why)) =
-        kind.duplicate(&mut transaction, form.receiver.as_ref(), url.as_deref(), &settings).await?
+    if form.receiver.is_none()
+        && let Some((input, why)) = kind.duplicate(&mut transaction, &settings).await?
     {
         return Err(ValidationError::for_input(input, why).into());
     }

@@ -13,7 +13,8 @@ use crate::web::api::enums::Algorithm;
 #[serde(deny_unknown_fields)]
 #[schema(as = ClientSettings)]
 pub(in crate::web::api) struct Given {
-    /// The client id. It never changes. Adding a client whose id exists changes that client.
+    /// The client id. It never changes. Adding a client whose id exists changes that client, but is refused if
+    /// the client has another URL.
     #[schema(examples("wiki"))]
     id: Option<String>,
     /// The name for people. Default: the id.

@@ -42,7 +42,7 @@ pub(super) struct ReceiverFields {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub(super) at_old_url: Option<u64>,
-    /// Only in the answer to adding it: it repeats an existing receiver, with this consequence.
+    /// Only in the answer to adding a client whose id exists: the request has changed that client.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub(super) warning: Option<&'static str>,

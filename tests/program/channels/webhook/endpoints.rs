@@ -285,3 +285,44 @@ async fn a_stream_that_has_moved_sends_its_authorization_only_to_the_new_server(
         .collect();
     assert_eq!(logins, [Value::Null, json!("Bearer of-the-new-server")]);
 }
+
+#[tokio::test]
+async fn another_customer_gets_a_new_secret_and_the_former_ones_messages_keep_theirs() {
+    let site = WebhookFixture::new(accepted()).await;
+    let brought = file(&site, "secret", BROUGHT);
+    let id = site.add("acme", &[]).await;
+    let derived = site.secret("secret", &id).await;
+    set(&site, &id, &["--secret-file", &brought]).await.ok();
+    site.send("acme", "for.acme", json!({})).await;
+
+    let next = format!("{}?next", site.receiving.uri());
+    let hand_over = ["--customer", "globex", "--url", &next];
+    set(&site, &id, &[&hand_over[..], &["--secret-file", &brought]].concat()).await.failed(2, &["knows this secret"]);
+    let changed = set(&site, &id, &hand_over).await;
+    assert!(changed.stderr.contains("new secret"), "{changed:?}");
+    let new = site.secret("secret", &id).await;
+    let verifying = |request: Request| [derived.as_str(), BROUGHT, &new].map(|secret| request.verifies(secret));
+
+    let _serve = site.serve().await;
+    assert_eq!(verifying(nth(&site.receiving.receiver, 1).await), [false, true, false]);
+    site.send("globex", "for.globex", json!({})).await;
+    assert_eq!(verifying(nth(&site.receiving.receiver, 2).await), [false, false, true]);
+}
+
+#[tokio::test]
+async fn a_renamed_customer_keeps_its_secret_only_if_the_change_names_it() {
+    let site = WebhookFixture::new(accepted()).await;
+    let id = site.add("acme", &[]).await;
+    let first = site.secret("secret", &id).await;
+    let _serve = site.serve().await;
+
+    set(&site, &id, &["--customer", "acme"]).await.ok();
+    set(&site, &id, &["--customer", "acme-inc", "--secret-file", &file(&site, "secret", &first)]).await.ok();
+    assert!(tested(&site, &id).await.verifies(&first));
+
+    let is_idle = "select not exists (select from postrider.deliveries where status = 'pending')";
+    eventually(TIMEOUT, "the test has ended", async || site.database.scalar::<bool>(is_idle).await).await;
+    site.webhooks(&["set", &id, "--customer", "globex"]).await.ok();
+    let request = tested(&site, &id).await;
+    assert!(!request.verifies(&first) && request.verifies(&site.secret("secret", &id).await));
+}

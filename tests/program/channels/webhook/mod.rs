@@ -5,6 +5,7 @@ mod known_keys;
 mod overload;
 mod redirect;
 mod targets;
+mod twins;
 
 use std::collections::HashMap;
 use std::process::Stdio;

@@ -33,8 +33,10 @@ impl Desk {
     }
 
     async fn add(&self, customer: &str, description: &str) -> String {
+        // An event type of its own keeps it from being a twin.
+        let own_type = self.0.scalar::<String>("select 'type' || count(*) from postrider.webhook_endpoints").await;
         let words = ["webhooks", "add", "--customer", customer, "--description", description, "--url", URL];
-        self.piped(&words).await.ok().trim().to_owned()
+        self.piped(&[&words[..], &["--event", "*", "--event", &own_type]].concat()).await.ok().trim().to_owned()
     }
 
     /// Records one webhook for the customer `acme`, and returns its id.

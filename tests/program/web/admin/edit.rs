@@ -300,7 +300,7 @@ async fn an_edit_cannot_make_the_twin_that_add_refuses() {
         shows(&page.submit(&form, &[typed]).await.2, &["Nothing was saved", "would arrive twice"], &[]);
     }
 
-    // Twins from a script stay open to other changes, and an endpoint is no twin of itself.
+    // Twins of an earlier release stay open to other changes, and an endpoint is no twin of itself.
     let twin = [page.endpoint("twins").await, page.endpoint("twins").await];
     let form = page.get(&format!("{ENDPOINT}?owner={}", twin[0])).await;
     for typed in [("description", "First"), ("event_types", "a.b c.d"), ("event_types", "c.d a.b")] {

@@ -71,7 +71,7 @@ async fn a_customer_lowers_an_operators_rate_and_lifts_it_neither_by_clearing_it
         assert_eq!(set(acme, &id, 0).await.is(200)["per_second"], given);
     }
 
-    let beside = acme.add("/endpoints", json!({ "url": URL })).await;
+    let beside = acme.add("/endpoints", json!({ "url": format!("{URL}/beside") })).await;
     set(acme, &beside, 11).await.refused(403, "to 10 messages");
     for removed in [id, beside] {
         acme.ask(&format!("DELETE /endpoints/{removed}")).await.is(204);
@@ -120,8 +120,9 @@ async fn cleanup_abandons_the_old_backlog_of_a_customers_own_hold_or_rate_and_ke
     let [operator, acme] = tokens.each_ref().map(|token| Client { serve: &serve, token });
     let mut ids = Vec::new();
     for name in ["own hold", "own rate", "operator's hold", "operator's rate"] {
+        let url = format!("{URL}/{}", ids.len());
         let endpoint =
-            json!({ "customer": "acme", "url": URL, "description": name, "is_ordered": true, "per_second": 2 });
+            json!({ "customer": "acme", "url": url, "description": name, "is_ordered": true, "per_second": 2 });
         ids.push(operator.add("/endpoints", endpoint).await);
     }
     for id in &ids[1..3] {

@@ -711,24 +711,22 @@ async fn a_move_takes_only_the_deliveries_that_its_prompt_counted() {
 }
 
 #[tokio::test]
-async fn the_page_refuses_a_duplicate_receiver_and_scripts_are_warned_of_it() {
+async fn every_interface_refuses_a_twin_endpoint_and_a_client_id_with_another_url() {
     let (desk, url) = (Desk::new().await, "https://acme.example.com");
     let endpoint = json!({ "customer": "acme", "url": url });
-    assert_eq!(desk.api(0).send("POST /endpoints", endpoint.clone()).await.is(201).get("warning"), None);
-    let again = desk.api(0).send("POST /endpoints", endpoint).await.is(201);
-    assert!(again["warning"].to_string().contains("arrive twice"), "{again}");
+    let id = desk.api(0).add("/endpoints", endpoint.clone()).await;
+    desk.api(0).send("POST /endpoints", endpoint).await.refused(422, &id);
     let (status, _, page) = desk.post("/receivers/endpoint", &format!("customer=acme&url={url}&event_types=*")).await;
     assert!(status == 422 && page.contains("arrive twice"), "{page}");
-    for (words, warning) in [
-        (&["webhooks", "add", "--customer", "bolt", "--url", url][..], "arrive twice"),
-        (&["clients", "add", "wiki"], "changes that client"),
-    ] {
-        for is_again in [false, true] {
-            let added = desk.site.run(words).await;
-            assert_eq!(added.stderr.contains(warning), is_again, "{added:?}");
-            added.ok();
-        }
-    }
+    desk.site.run(&["webhooks", "add", "--customer", "acme", "--url", url]).await.failed(2, &["arrive twice"]);
+
+    let client = json!({ "id": "wiki", "url": url });
+    assert_eq!(desk.api(0).send("POST /clients", client.clone()).await.is(201).get("warning"), None);
+    let again = desk.api(0).send("POST /clients", client).await.is(201);
+    assert!(again["warning"].to_string().contains("changes that client"), "{again}");
+    assert!(desk.site.run(&["clients", "add", "wiki"]).await.stderr.contains("changes that client"));
+    let other = json!({ "id": "wiki", "url": "https://other.example.com" });
+    desk.api(0).send("POST /clients", other).await.refused(422, "has another URL");
 }
 
 #[tokio::test]
