@@ -11,10 +11,10 @@ use postrider::local::mailbox::Mailbox;
 use postrider::queue::{Operator, hold};
 use serde_json::Value;
 
-use crate::fixtures::{Receiving, name_server};
+use crate::fixtures::name_server;
 use crate::issuer::Issuer;
 use support::outbound::dns::{Dns, Found};
-use support::program::{ProgramOutput, command, key, run, run_command};
+use support::program::{ProgramOutput, Serve, command, key, run, run_command};
 use support::{TempDirExt, TestDatabase, sized, temp_dir};
 
 /// Returns the results by name. Every check that did not pass must say how to fix it.
@@ -42,7 +42,8 @@ async fn a_sound_set_up_passes_every_check() {
     let scratch = temp_dir();
     let (data, key, link) = (scratch.arg("data"), key(&scratch).await, scratch.arg("link.key"));
     run(&["keys", "generate-secret", &link]).await.ok();
-    Receiving::content(&scratch).await.serve(&scratch, &["--data", &data]).await.terminate().await;
+    let only_scim = ["--data", &data, "--scim", "--name-server", name_server()];
+    Serve::start(&scratch, &only_scim).await.terminate().await;
     let mailbox = Mailbox::start(None).await.unwrap();
     let relay = format!("smtp+plain://{}", mailbox.address());
     let issuer = Issuer::start(run(&["keys", "jwks", &key]).await.json()["keys"].take(), true).await;
@@ -227,7 +228,7 @@ async fn doctor_and_serve_count_the_connections_of_the_same_channels() {
         let url = database.url();
         let flags = [channels, &["--database-url", &url, "--name-server", name_server()]].concat();
         let report = run(&[&["doctor"], &flags[..]].concat()).await.stdout;
-        let log = support::program::Serve::start(&scratch, &flags).await.terminate().await;
+        let log = Serve::start(&scratch, &flags).await.terminate().await;
         assert_eq!(count_in(&report), count_in(&log), "{channels:?}");
     }
 }

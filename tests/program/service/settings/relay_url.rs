@@ -107,7 +107,8 @@ async fn the_start_and_doctor_warn_of_a_valid_url_that_is_probably_wrong() {
     let mut checks = doctor(&database, &variables, "mail relay").await;
     checks.retain(|check| check.starts_with("warn"));
     let mail = ["--smtp-url", &urls, "--mail-from", "post@mill.example", "--name-server", name_server()];
-    let serve = Serve::start(&scratch, &[&mail[..], &["--database-url", &database.url()]].concat()).await;
+    let further = ["--seal-key", "none", "--database-url", &database.url()];
+    let serve = Serve::start(&scratch, &[&mail[..], &further].concat()).await;
     for text in [checks.join("\n"), serve.terminate().await] {
         for (index, (url, cause)) in cases.iter().enumerate() {
             let warning = format!("number {} may be wrong: {}", index + 1, cause.unwrap_or_default());
