@@ -128,7 +128,7 @@ groups:
           severity: '{{ if match "^(email|backchannel_logout)$" $labels.channel }}critical{{ else }}warning{{ end }}'
         annotations:
           summary: "{{ with $labels.database }}{{ . }}: {{ end }}The whole channel {{ $labels.channel }} is still held."
-          description: Nothing has been delivered for 20 minutes. Release the channel if the hold was forgotten.
+          description: Nothing has been delivered for 20 minutes. Release the channel if the hold was forgotten. A restore, or a crash together with a new address of the database, also holds it.
           runbook_url: docs/runbooks/held.md
 
       # Replicas differ for a few minutes while a setting is changed on purpose.

@@ -300,7 +300,7 @@ tests:
           - exp_labels: { severity: critical, database: us, channel: email }
             exp_annotations:
               summary: "us: The whole channel email is still held."
-              description: Nothing has been delivered for 20 minutes. Release the channel if the hold was forgotten.
+              description: Nothing has been delivered for 20 minutes. Release the channel if the hold was forgotten. A restore, or a crash together with a new address of the database, also holds it.
               runbook_url: docs/runbooks/held.md
       - eval_time: 20m
         alertname: PostriderChannelDown

@@ -11,6 +11,7 @@ use sqlx::{PgConnection, PgPool, Row};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
+use super::address::name_address;
 use super::database_url::{DatabaseUrl, format_address};
 use super::pools::TrackedPools;
 use super::search::{NoPrimary, NotPrimaryError, PROBE_TIMEOUT, check_is_primary, connect, find_primary};
@@ -68,6 +69,14 @@ impl PrimaryTracker {
             Some(pool) => pool.connect_options().as_ref().clone(),
             None => self.url.hosts()[self.host_index()].clone(),
         })
+    }
+
+    /// A name for each host of the URL, by which a database tells its own address from that of a copy.
+    pub(crate) fn addresses(&self) -> Vec<String> {
+        match &self.source_pool {
+            Some(pool) => vec![name_address(&pool.connect_options())],
+            None => self.url.hosts().iter().map(name_address).collect(),
+        }
     }
 
     /// The errors of all hosts, while none is known to be the primary.

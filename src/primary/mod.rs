@@ -18,6 +18,7 @@
 //!
 #![doc = embed_link!("Postrider::builder")]
 
+mod address;
 mod database_url;
 mod follow;
 mod pools;

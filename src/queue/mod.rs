@@ -142,7 +142,7 @@ pub use self::replicas::{Replica, Replicas, replicas};
 pub(crate) use self::restore::lift_restore_holds;
 pub use self::restore::release_restored;
 #[cfg(feature = "embed")]
-pub(crate) use self::restore::{hold_if_restored, read_restore};
+pub(crate) use self::restore::{hold_if_restored, hold_if_snapshot, read_restore};
 pub(crate) use self::rows::{interval, interval_text};
 pub(crate) use self::scheduler::MEDIUM_BODY_BYTES;
 pub(crate) use self::sql::has_one_of_causes;

@@ -260,9 +260,8 @@ impl Queue for PgQueue {
         lease: Duration,
         search: Search,
     ) -> Result<Vec<Lease>, QueueError> {
-        if !self.membership.can_claim_in(channel) {
-            return Ok(Vec::new());
-        }
+        let scope = self.membership.restores.scope_of(channel);
+        let Some(scope) = scope.filter(|_| self.membership.can_claim_in(channel)) else { return Ok(Vec::new()) };
         let state = &*self.channel_state(channel);
         let other_senders = self.membership.other_senders(channel);
         state.with_scheduler(|scheduler, _| scheduler.set_other_replicas(other_senders));
@@ -271,7 +270,8 @@ impl Queue for PgQueue {
         {
             tracing::debug!(target: LOG_TARGET, %error, %channel, "cannot tell hosts that they need not notify");
         }
-        let context = ClaimContext { queue: self, channel, state, lease, search, server_started_at: OnceLock::new() };
+        let context =
+            ClaimContext { queue: self, channel, state, scope, lease, search, server_started_at: OnceLock::new() };
         let leases = self.meters.time_call(DatabaseCall::Claim, retry_on_deadlock(|| context.claim(slots))).await?;
         self.meters.for_channel(channel).observe_claim(leases.len());
         Ok(leases)

@@ -18,13 +18,16 @@ begin
     loop
         select pg_catalog.array_agg(p.claim_token), pg_catalog.array_agg(p.dedup_after) into tokens, taken
           -- A delivery whose cancel is postponed no longer waits. Neither does one that a restore has set aside, or one from
-          -- a dump that is not held yet: see src/queue/restore. The delivery's id then serves as the token.
+          -- a dump or a template that is not held yet: see src/queue/restore. The delivery's id then serves as the token.
+          -- A snapshot shows nothing until a sender has held it, so there an old mail still counts for its key.
           from (select coalesce(d.claim_token,
                                 (select c.delivery from postrider.postponed_cancels c where c.delivery = d.id limit 1),
                                 case when d.ready_at > timestamptz '3000-01-01 00:00+00' then d.id
-                                     when d.recorded_in is distinct from d.tableoid
+                                     when d.recorded_in is distinct from d.tableoid or d.recorded_on <> postrider.this_database()
                                      then (select d.id from postrider.channels c
-                                            where c.name = d.channel and c.served_in[2] <> d.tableoid::bigint) end) as claim_token,
+                                            where c.name = d.channel
+                                              and (c.served_in[2] <> d.tableoid::bigint
+                                                   or pg_relation_filepath(d.tableoid) not like '%/' || c.served_in[1] || '/%')) end) as claim_token,
                        d.dedup_after
                   from postrider.deliveries d
                  where d.channel = of_channel and d.dedup_key = of_key and d.status = 'pending'

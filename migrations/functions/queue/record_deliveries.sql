@@ -38,9 +38,11 @@ begin
             expires := (statement_timestamp() at time zone 'UTC' + one.max_age) at time zone 'UTC';
         end if;
         insert into postrider.deliveries
-               (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent)
+               (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent,
+                recorded_on)
         values (one.id, event, one.channel, one.owner, one.subject, one.destination, coalesce(one.payload, 'null'),
-                clock_timestamp(), expires, one.metadata, one.traceparent);
+                clock_timestamp(), expires, one.metadata, one.traceparent,
+                case when one.channel = 'email' then postrider.this_database() end);
         return array[one.id];
     end if;
 
@@ -97,14 +99,15 @@ begin
         end if;
         insert into postrider.deliveries
                (id, event_id, channel, owner, subject, ordering_key, ordinal, claimable, dedup_key, dedup_after, destination,
-                payload, status_since, due_at, ready_at, expires_at, metadata, traceparent)
+                payload, status_since, due_at, ready_at, expires_at, metadata, traceparent, recorded_on)
         select w.id, event, w.channel, w.owner, w.subject, w.ordering_key, ordinals[w.ordinality],
                waits[w.ordinality] is not true, w.dedup_key, token, w.destination,
                coalesce(w.payload, 'null'), -- Rust passes the fields as JSON, whose null becomes SQL's
                greatest(case when w.ages_from_due then (utc_now + w.delay) at time zone 'UTC' else statement_timestamp() end,
                         ages_from[w.ordinality]),
                due.at, greatest(due.at, (clock_timestamp() at time zone 'UTC' + w.delay) at time zone 'UTC'),
-               (utc_now + w.max_age) at time zone 'UTC', w.metadata, w.traceparent
+               (utc_now + w.max_age) at time zone 'UTC', w.metadata, w.traceparent,
+               case when w.channel = 'email' then postrider.this_database() end
           from unnest(wanted) with ordinality w
          cross join lateral (select greatest((utc_now + w.delay) at time zone 'UTC', held[w.ordinality])) as due (at)
             on conflict do nothing;

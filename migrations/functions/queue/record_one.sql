@@ -24,9 +24,10 @@ begin
 
     if replaced_key is null then
         insert into postrider.deliveries
-               (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent)
+               (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent,
+                recorded_on)
         values (new_id, coalesce(event, new_id), of_channel, of_owner, of_subject, to_destination, new_payload, clock_timestamp(), expires,
-                new_metadata, trace)
+                new_metadata, trace, case when of_channel = 'email' then postrider.this_database() end)
      returning case when (select c.watched_until > statement_timestamp() + interval '1 second'
                             from postrider.channels c where c.name = of_channel) is not true
                     then postrider.wake_channel(of_channel) end into woken;
@@ -35,9 +36,9 @@ begin
             token := postrider.cancel_replaced(of_channel, replaced_key);
             insert into postrider.deliveries
                    (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent,
-                    dedup_key, dedup_after)
+                    dedup_key, dedup_after, recorded_on)
             values (new_id, coalesce(event, new_id), of_channel, of_owner, of_subject, to_destination, new_payload, clock_timestamp(), expires,
-                    new_metadata, trace, replaced_key, token)
+                    new_metadata, trace, replaced_key, token, case when of_channel = 'email' then postrider.this_database() end)
                 on conflict do nothing
          returning case when (select c.watched_until > statement_timestamp() + interval '1 second'
                                 from postrider.channels c where c.name = of_channel) is not true

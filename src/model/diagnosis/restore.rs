@@ -16,7 +16,10 @@ pub const RELEASE_RESTORED_COMMAND: &str = "postrider deliveries release --resto
 
 /// The next step. A copy's operator must not take the command for a repair.
 pub(crate) fn restore_advice() -> String {
-    format!("if it is the real database and no copy, `{RELEASE_RESTORED_COMMAND}` sends the rest")
+    format!(
+        "if it is the real database and no copy, as after a move or a crash with a new address, \
+         `{RELEASE_RESTORED_COMMAND}` sends the rest"
+    )
 }
 
 /// Says what a restore has caused, and names the next step.

@@ -6,12 +6,12 @@
 -- 1. Read the state of the channel. `l.owner > ''` leaves out the lane that holds the channel's own budget. A row of
 -- delivery_releases that is due at -infinity names an ordering key that is still to be unblocked.
 -- The channel counts as held if the database is not the one that this process has checked: see restore/watch.rs.
--- Planner hint: each `order by` chooses an index, delivery_releases_of_keys and delivery_wakes_pkey.
+-- Planner hint: each `order by` chooses an index: database_marks_pkey, delivery_releases_of_keys and delivery_wakes_pkey.
 with channel as materialized (
-    select exists (select from postrider.channels c
-                    where c.name = $1 and (c.held_since is not null or c.served_in <> $15::bigint[]))
-               or ($15 <> array[(select b.oid::bigint from pg_catalog.pg_database b where b.datname = pg_catalog.current_database()),
-                                'postrider.deliveries'::pg_catalog.regclass::bigint]) is true as is_held,
+    select exists (select from postrider.channels c where c.name = $1 and c.held_since is not null)
+               or ($15 <> array(select pg_catalog.pg_relation_filepath(m.tableoid) || ' ' || m.xmin::text || ' '
+                                       || 'postrider.deliveries'::pg_catalog.regclass::bigint::text
+                                  from postrider.database_marks m order by m.id)) is true as is_held,
            exists (select from postrider.delivery_lanes l where l.channel = $1 and l.owner > '')
                or exists (select from postrider.delivery_holds h where h.channel = $1)
                or exists (select from postrider.owner_rates r where r.channel = $1) as has_lanes,
@@ -38,7 +38,7 @@ found as (
               and (select not channel.is_held from channel)
               and d.ready_at >= coalesce(s.ready_from, '-infinity'::timestamptz) and d.ready_at <= statement_timestamp()
               -- Only a case fixes the order. The tokens of all leases that still run could fill the server's lock table.
-              and case when d.due_at > statement_timestamp() then false
+              and case when d.due_at > statement_timestamp() or {d_is_old} then false
                        when {for_mail} and not $14 and (
                             select octet_length(b.content) > $13 from postrider.bodies b where b.id = d.event_id) then false
                        -- A mail waits if an earlier mail to the same person must go first. An expired mail does not, because it will only fail.
@@ -49,6 +49,7 @@ found as (
                             select true from postrider.deliveries other
                              where (other.status = 'pending' and (other.claimable or other.parked)) is true
                                and other.channel = $1 and other.owner collate "C" = d.owner and other.id <> d.id
+                               and not {other_is_old}
                              order by other.ready_at desc limit 1) is true
                             and postrider.earlier_mail(
                                 of_channel => $1, of_owner => d.owner, recorded => d.created_at, lease => $2::interval,
@@ -86,6 +87,7 @@ found as (
               from postrider.deliveries d
              where {listed} and d.id = any ($12::uuid[]) and (select not channel.is_held from channel)
                and case when not (d.status = 'pending' and d.claimable and d.due_at <= statement_timestamp()) then false
+                        when {d_is_old} then false
                         when (select not h.is_probed and (d.id = any (h.tests)) is not true
                                 from postrider.delivery_holds h where h.channel = $1 and h.owner = d.owner) then false
                         when d.claim_token is null then true
@@ -174,9 +176,11 @@ select beside.has_lanes, beside.has_postponed, beside.singles_left, beside.serve
 -- $12  the deliveries that need no turn, although their owners are held or paused
 -- $13  the bytes above which a body is large. It is lower while the process has no room for a medium body either
 -- $14  whether a delivery with a large body may begin
--- $15  the OIDs that the database and its table of deliveries must have, or null
+-- $15  the fingerprint that the database must have, or null
+-- $16  in a database that may be a copy, the time of its old mail: see restore/mail.rs
 --
 -- The words in braces become true or false, so that PostgreSQL leaves the unused conditions out of its plan.
 -- by_owner    each share is one owner's. Otherwise there is one share, of the whole channel
 -- listed      $12 is not empty
 -- for_mail    this is a mail channel. Otherwise $13 and $14 are null
+-- d_is_old and other_is_old are false too, unless $16 is set. They then say whether that delivery came with the copy.

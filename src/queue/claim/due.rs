@@ -27,6 +27,8 @@ use sqlx::{AssertSqlSafe, PgConnection, Row};
 
 use crate::queue::claim::give_back::TokenMark;
 use crate::queue::claim::{ClaimContext, claimed_row};
+use crate::queue::restore::mail::{OldMail, is_old};
+use crate::queue::restore::watch::ClaimScope;
 use crate::queue::rows::interval;
 use crate::queue::scheduler::{ChannelFacts, LARGE_BODY_BYTES, LeaseRequest, LeaseResult};
 
@@ -50,7 +52,8 @@ pub(super) async fn lease_due_deliveries(
     let slots: Vec<_> = request.shares.iter().map(|share| i64::from(share.slots)).collect();
     let ready_from: Vec<_> = request.shares.iter().map(|share| share.from).collect();
     let are_allowed: Vec<_> = request.shares.iter().map(|share| share.is_allowed).collect();
-    let rows = sqlx::query(AssertSqlSafe(context.state.claim_sql.get_or_build(request)))
+    let ClaimScope { fingerprint, old_mail } = &context.scope;
+    let rows = sqlx::query(AssertSqlSafe(context.state.claim_sql.get_or_build(request, old_mail.is_some())))
         .bind(context.channel.as_str()) // $1
         .bind(interval(context.lease)) // $2
         .bind(request.suspect.map(|(delivery, _)| delivery.as_uuid())) // $3
@@ -65,7 +68,8 @@ pub(super) async fn lease_due_deliveries(
         .bind(&request.exempt) // $12
         .bind(request.is_mail.then_some(request.max_body_bytes.unwrap_or(LARGE_BODY_BYTES))) // $13
         .bind(request.is_mail.then_some(request.max_body_bytes.is_none())) // $14
-        .bind(context.queue.membership.restores.expected_oids()) // $15
+        .bind(fingerprint.as_deref()) // $15
+        .bind(old_mail.map(OldMail::recorded_before)) // $16
         .fetch_all(connection)
         .await?;
 
@@ -110,20 +114,32 @@ fn read_mail_facts(row: &PgRow, facts: &mut ClaimFacts) -> Result<(), sqlx::Erro
     Ok(())
 }
 
-/// The variants of `claim.sql` that one channel has used. Three switches give eight, and each is built only once.
+/// The variants of `claim.sql` that one channel has used. Four switches give sixteen, and each is built only once.
 #[derive(Debug, Default)]
 pub(in crate::queue) struct ClaimSqlCache {
-    variants: [OnceLock<Arc<str>>; 8],
+    variants: [OnceLock<Arc<str>>; 16],
 }
 
 impl ClaimSqlCache {
-    fn get_or_build(&self, request: &LeaseRequest) -> Arc<str> {
+    fn get_or_build(&self, request: &LeaseRequest, skips_old_mail: bool) -> Arc<str> {
         let by_owner = request.is_by_owner;
         let listed = !request.exempt.is_empty();
         let for_mail = request.is_mail;
-        let variant = 4 * usize::from(by_owner) + 2 * usize::from(listed) + usize::from(for_mail);
+        let switches = [skips_old_mail, by_owner, listed, for_mail];
+        let variant = switches.into_iter().fold(0, |variant, switch| 2 * variant + usize::from(switch));
+
         let text = self.variants[variant].get_or_init(|| {
-            format!(include_str!("claim.sql"), by_owner = by_owner, listed = listed, for_mail = for_mail).into()
+            let d_is_old = if skips_old_mail { is_old!("d", "$16") } else { "false" };
+            let other_is_old = if skips_old_mail { is_old!("other", "$16") } else { "false" };
+            let text = format!(
+                include_str!("claim.sql"),
+                by_owner = by_owner,
+                listed = listed,
+                for_mail = for_mail,
+                d_is_old = d_is_old,
+                other_is_old = other_is_old,
+            );
+            text.into()
         });
         Arc::clone(text)
     }

@@ -33,6 +33,7 @@ use crate::queue::connection::plans::PlanCacheMode;
 use crate::queue::connection::purpose::{CallPriority, CallPurpose, ConnectionUse};
 use crate::queue::ordering::{postponed, wake};
 use crate::queue::owners::{budget, expire, lanes, probes, search};
+use crate::queue::restore::watch::ClaimScope;
 use crate::queue::scheduler::{ClaimProgress, ClaimStatement, StatementResult};
 
 /// The parameters of a claim that all its steps share.
@@ -40,6 +41,7 @@ pub(super) struct ClaimContext<'a> {
     pub(super) queue: &'a PgQueue,
     pub(super) channel: &'a ChannelName,
     pub(super) state: &'a ChannelState,
+    pub(super) scope: ClaimScope,
     pub(super) lease: Duration,
     pub(super) search: Search,
     /// The start time of the server that first ran `claim.sql` for this claim. It is set only if commits must wait for

@@ -110,7 +110,7 @@ impl Pool {
         }
     }
 
-    pub(super) fn server(&self) -> Option<&PrimaryTracker> {
+    pub(in crate::queue) fn server(&self) -> Option<&PrimaryTracker> {
         self.primary.as_ref().map(Primary::tracker)
     }
 

@@ -70,7 +70,9 @@ pub async fn send_now(connection: &mut PgConnection, id: DeliveryId, by: &Operat
                 and d.due_at > greatest(pg_catalog.statement_timestamp(), o.held_until)
                 for no key update of d skip locked)
          update postrider.deliveries d
-            set due_at = l.at, ready_at = l.at
+            set due_at = l.at, ready_at = l.at,
+                -- In a held copy, the mail must not be set aside again.
+                recorded_in = d.tableoid, recorded_on = postrider.this_database()
            from later l
           where d.id = l.id
       returning d.id"

@@ -39,7 +39,7 @@ pub(super) async fn retry_by_ids(
                              case when $2::timestamptz is not null and d.status = 'cancelled' and d.attempt = 0
                                        and d.history is null
                                   then ", own_due_at!(), " end) as due_at,
-                    -- The rows of a template do not show where they were recorded, but they ended before the hold.
+                    -- The mail of a template or a snapshot was recorded in this table, but it ended before the hold.
                     case when $3::timestamptz is not null and d.channel = $4
                               and (d.recorded_in is distinct from d.tableoid or d.status_since < $3 or ", is_set_aside!(), ")
                          then ", shift!(), " end as shift

@@ -19,12 +19,13 @@ use crate::model::directory::DirectoryTables;
 use crate::model::functions::REVISION;
 use crate::model::mutex::IgnorePoison;
 use crate::model::service::ChannelServingState;
+use crate::primary::PrimaryTracker;
 use crate::queue::connection::retry_on_deadlock::retry_on_deadlock;
 use crate::queue::restore::watch::{CheckingProcess, RestoreWatch};
 use crate::queue::rows::interval;
 use crate::queue::{PgQueue, Reads, declared};
 
-const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
+pub(in crate::queue) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 /// If the row cannot be deleted in this time, the replica is shown as silent.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// A locked channel must delay neither the next heartbeat nor the leaving for long.
@@ -68,7 +69,6 @@ impl Membership {
 
     pub(in crate::queue) fn can_claim_in(&self, channel: &ChannelName) -> bool {
         self.services.get(channel.as_str()).is_none_or(|service| !service.is_off && !service.has_wrong_key)
-            && self.restores.allows_claims()
             && !self.left_to_others.locked().contains(channel.as_str())
             && self.yields_until.locked().get(channel.as_str()).is_none_or(|end| *end <= Instant::now())
     }
@@ -78,11 +78,11 @@ impl Membership {
     }
 
     /// Writes a heartbeat, and updates from the running replicas which channels this process leaves to others.
-    async fn renew(&self, connection: &mut PgConnection, id: &str) -> Result<(), sqlx::Error> {
+    async fn renew(&self, connection: &mut PgConnection, id: &str, addresses: &[String]) -> Result<(), sqlx::Error> {
         let replicas = if self.is_registered.load(Ordering::Relaxed) {
-            self.write_heartbeat(&mut *connection, id).await?
+            self.write_heartbeat(&mut *connection, id, addresses).await?
         } else {
-            self.register(&mut *connection, id).await?
+            self.register(&mut *connection, id, addresses).await?
         };
         self.is_registered.store(true, Ordering::Relaxed);
         let Some(own) = replicas.iter().find(|replica| replica.id == id) else { return Ok(()) };
@@ -145,7 +145,12 @@ impl Membership {
 
     /// Notes which channels are served and from which tables of accounts, and writes a heartbeat. Returns the running
     /// replicas. Processes register one at a time, so each sees all that are older.
-    async fn register(&self, connection: &mut PgConnection, id: &str) -> Result<Replicas, sqlx::Error> {
+    async fn register(
+        &self,
+        connection: &mut PgConnection,
+        id: &str,
+        addresses: &[String],
+    ) -> Result<Replicas, sqlx::Error> {
         let mut served = Vec::new();
         let mut tables = Vec::new();
         for (channel, service) in self.services.iter().filter(|(_, service)| service.can_send()) {
@@ -157,8 +162,12 @@ impl Membership {
         sqlx::query("select pg_advisory_xact_lock(hashtextextended('postrider.replicas', 0))")
             .execute(&mut *transaction)
             .await?;
+        // In an old snapshot, the silent replicas must stay until they have shown that it is one.
         sqlx::query(
-            "with ended as (delete from postrider.replicas r where r.seen_at < statement_timestamp() - interval '1 day'),
+            "with ended as (
+                 delete from postrider.replicas r
+                  where r.seen_at + interval '1 day'
+                        < least(statement_timestamp(), (select max(a.used_at) from postrider.database_addresses a))),
              new as materialized (
                  select n.name, s.tables
                    from postrider.channels n
@@ -177,7 +186,7 @@ impl Membership {
         .execute(&mut *transaction)
         .await?;
 
-        let replicas = self.write_heartbeat(&mut transaction, id).await?;
+        let replicas = self.write_heartbeat(&mut transaction, id, addresses).await?;
         transaction.commit().await?;
         Ok(replicas)
     }
@@ -185,7 +194,12 @@ impl Membership {
     /// Writes this process's heartbeat, and returns the running replicas. Another replica counts as running if it was
     /// seen at most `$4`, the heartbeat timeout, before this process's last heartbeat. The present time would not do,
     /// because a database outage silences all replicas.
-    async fn write_heartbeat(&self, connection: &mut PgConnection, id: &str) -> Result<Replicas, sqlx::Error> {
+    async fn write_heartbeat(
+        &self,
+        connection: &mut PgConnection,
+        id: &str,
+        addresses: &[String],
+    ) -> Result<Replicas, sqlx::Error> {
         let mut services = self.services.clone();
         for (channel, service) in &mut services {
             service.revision = Some(REVISION);
@@ -195,10 +209,11 @@ impl Membership {
 
         let running: Vec<Replica> = sqlx::query_as(
             "with own as (
-                 insert into postrider.replicas (id, release, channels, started_at, seen_at, host, program, pid, actors)
-                 values ($1, $2, $3, statement_timestamp(), statement_timestamp(), $5, $6, $7, $8)
+                 insert into postrider.replicas (id, release, channels, started_at, seen_at, host, program, pid, actors, addresses)
+                 values ($1, $2, $3, statement_timestamp(), statement_timestamp(), $5, $6, $7, $8, $9)
                      on conflict (id) do update
-                    set seen_at = excluded.seen_at, channels = excluded.channels, actors = excluded.actors
+                    set seen_at = excluded.seen_at, channels = excluded.channels, actors = excluded.actors,
+                        addresses = excluded.addresses
               returning id, release, started_at, channels)
              select own.id, own.release, own.started_at, own.channels from own
               union all
@@ -217,10 +232,24 @@ impl Membership {
         .bind(PROGRAM_NAME.as_deref())
         .bind(i64::from(std::process::id()))
         .bind(Json(actors))
+        .bind(addresses)
         .fetch_all(connection)
         .await?;
         Ok(Replicas(running))
     }
+}
+
+/// Removes a replica from the list, and notes the time at its addresses. A replica that crashed before then does not
+/// make a new address look like that of a snapshot.
+async fn leave(connection: &mut PgConnection, id: &str) -> Result<(), sqlx::Error> {
+    let leave = sqlx::query(
+        "with gone as (delete from postrider.replicas r where r.id = $1 returning r.addresses)
+         update postrider.database_addresses set used_at = statement_timestamp()
+          where address in (select a.address from postrider.database_addresses a, gone
+                             where a.address = any (gone.addresses)
+                               for no key update of a skip locked)",
+    );
+    leave.bind(id).execute(connection).await.map(drop)
 }
 
 /// Whether a process that could send in `channel` has ever run on this database.
@@ -282,13 +311,19 @@ impl PgQueue {
         guard.finish(result)
     }
 
-    /// Holds the database if it was restored. The process claims nothing before this has succeeded once, so call it
+    /// The addresses at which this process reaches its database.
+    fn database_addresses(&self) -> Vec<String> {
+        self.pool.server().map(PrimaryTracker::addresses).unwrap_or_default()
+    }
+
+    /// Holds the database if it is a copy. The process claims nothing before this has succeeded once, so call it
     /// after the channels are declared.
     pub(crate) async fn check_for_restore(&self) {
         let Membership { services, restores, is_declared, .. } = &*self.membership;
+        let addresses = self.database_addresses();
         let process = CheckingProcess {
             is_declared: is_declared.load(Ordering::Relaxed),
-            can_send: services.values().any(ChannelServingState::can_send),
+            addresses: services.values().any(ChannelServingState::can_send).then_some(&addresses),
         };
         let checking = async {
             let mut guard = self.acquire_for_upkeep("checking for a restore").await?;
@@ -308,7 +343,7 @@ impl PgQueue {
     pub(crate) async fn heartbeat(&self) -> Result<(), QueueError> {
         retry_on_deadlock(|| async {
             let mut guard = self.acquire_for_upkeep("registering this process").await?;
-            let result = self.membership.renew(guard.get()?, &self.replica).await;
+            let result = self.membership.renew(guard.get()?, &self.replica, &self.database_addresses()).await;
             guard.finish(result)
         })
         .await
@@ -338,8 +373,7 @@ impl PgQueue {
             }
 
             let mut guard = self.acquire_for_upkeep("leaving the replicas").await?;
-            let delete = sqlx::query("delete from postrider.replicas r where r.id = $1").bind(&*self.replica);
-            let result = delete.execute(guard.get()?).await;
+            let result = leave(guard.get()?, &self.replica).await;
             guard.finish(result)
         };
 

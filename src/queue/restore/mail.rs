@@ -1,4 +1,4 @@
-//! Sets aside the urgent mail that came with a dump, while its channel goes on sending new mail.
+//! Sets aside the urgent mail that came with a copy, while its channel goes on sending new mail.
 //!
 //! No hold can do that, because an old and a new mail may have the same owner. So the old mail becomes due 2,000 years
 //! later, and the release takes that time off again, which keeps its order and the caller's delay. Claims of every
@@ -12,6 +12,36 @@ use crate::model::diagnosis::URGENT_MAIL_CHANNEL;
 
 /// A batch takes a fraction of the actors' statement timeout.
 const BATCH_SIZE: i64 = 2000;
+
+/// The urgent mail that came with a copy: that of another table, and that which another database or server recorded
+/// before a time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::queue) struct OldMail {
+    recorded_before: DateTime<Utc>,
+}
+
+impl OldMail {
+    pub(super) const OF_OTHER_TABLES: Self = Self::before(DateTime::UNIX_EPOCH);
+
+    pub(super) const fn before(recorded_before: DateTime<Utc>) -> Self {
+        Self { recorded_before }
+    }
+
+    pub(in crate::queue) const fn recorded_before(self) -> DateTime<Utc> {
+        self.recorded_before
+    }
+}
+
+/// Whether the delivery `$d` is [`OldMail`] with the time `$before`.
+macro_rules! is_old {
+    ($d:literal, $before:literal) => {
+        concat! {
+            "(", $d, ".recorded_in is distinct from ", $d, ".tableoid
+              or ", $d, ".created_at < ", $before, " and ", $d, ".recorded_on is distinct from postrider.this_database())"
+        }
+    };
+}
+pub(in crate::queue) use is_old;
 
 /// Whether the delivery `d` is set aside, or was when it was cancelled. `find_duplicate.sql` has a copy.
 macro_rules! is_set_aside {
@@ -74,24 +104,35 @@ pub(super) struct MailCursor {
     id: Uuid,
 }
 
-/// Sets one batch aside. If the dump came from another table, this spares the mail that was recorded in this one, such
-/// as a reset from before the first sender's start. The rows of a template do not show where they were recorded.
+/// Whether a load has added old mail that is not set aside.
+pub(super) async fn has_due_old_mail(connection: &mut PgConnection, old_mail: OldMail) -> Result<bool, sqlx::Error> {
+    // Planner hint: the `order by` chooses the index deliveries_due, which skips the mail that is set aside.
+    let find = sqlx::query(concat! {
+        "select from postrider.deliveries d
+          where d.channel = $1 and d.status = 'pending' and d.claimable and not ", is_set_aside!(), " and ", is_old!("d", "$2"), "
+          order by d.ready_at
+          limit 1"
+    });
+    Ok(find.bind(URGENT_MAIL_CHANNEL).bind(old_mail.recorded_before).fetch_optional(connection).await?.is_some())
+}
+
+/// Sets one batch aside.
 ///
 /// A lease is that of the original database, so it ends. Without `earliest_retry_at`, the end of an outage does not
 /// bring a retry forward.
 pub(super) async fn set_aside(
     transaction: &mut PgConnection,
     after: MailCursor,
-    has_other_table: bool,
+    old_mail: OldMail,
 ) -> Result<Option<MailCursor>, sqlx::Error> {
     let batch = sqlx::query_as(change_batch!(
-        concat!("not ", is_set_aside!(), " and (not $5 or d.recorded_in is distinct from d.tableoid)"),
+        concat!("not ", is_set_aside!(), " and ", is_old!("d", "$5")),
         "due_at = case when d.claim_token is null then d.due_at else d.ready_at end + chosen.shift,
          ready_at = d.ready_at + chosen.shift, claim_token = null, parked = d.parked and d.claim_token is null,
          earliest_retry_at = null"
     ));
     let batch = batch.bind(URGENT_MAIL_CHANNEL).bind(after.status_since).bind(after.id).bind(BATCH_SIZE);
-    batch.bind(has_other_table).fetch_optional(transaction).await
+    batch.bind(old_mail.recorded_before).fetch_optional(transaction).await
 }
 
 /// Gives one batch its own times again.

@@ -1,6 +1,6 @@
-//! Warns of a start with other settings than the database's last one, as on a snapshot or a branch of production.
+//! Warns of a start with other settings than the database's last one, as on a snapshot of production.
 //!
-//! Those look like a failover, so the queue does not hold them as it holds a restored dump. This check stops nothing
+//! At production's address, that looks like a failover, so the queue does not hold it. This check stops nothing
 //! either, because a service may change its webhook key, and its password resets must go out.
 
 use std::collections::BTreeMap;
@@ -48,7 +48,7 @@ pub(super) async fn check_changed_settings(
     }
 
     let found = format!(
-        "if this database is a snapshot or a branch, its real receivers get messages now: since the last start, {changes}"
+        "if this database is a snapshot that is not held, its real receivers get messages now: since the last start, {changes}"
     );
     let fix = format!(
         "start such a copy with {SEND_OFF_FLAG}; on the real database, make sure that receivers expect the new value"

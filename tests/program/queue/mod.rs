@@ -1,5 +1,6 @@
 //! Tests of `src/queue`.
 
 mod connection;
+mod moves;
 mod replicas;
 mod restore;

@@ -16,6 +16,8 @@ use tokio::process::Command;
 
 use crate::channels::webhook::{WebhookFixture, accepted};
 use crate::fixtures::name_server;
+use crate::queue::moves::load_only_data;
+use crate::terminal::on_terminal;
 use support::program::{ProgramOutput, Serve, TIMEOUT, command, run};
 use support::{TempDirExt, TestDatabase, eventually};
 
@@ -281,12 +283,73 @@ async fn old_mail_neither_swallows_nor_holds_up_a_new_reset_to_the_same_person()
 async fn old_mail_in_a_copy_of_a_template_swallows_no_new_reset() {
     let mut site = RestoreFixture::production().await;
     site.mail("ada", ", dedup_key => 'reset'").await;
+    site.mail("bob", ", dedup_key => 'reset'").await;
     site.copy_as_template().await;
+
+    // No process has held the copy yet.
+    site.mail("early", "").await;
+    site.mail("bob", ", dedup_key => 'reset'").await;
+    let serve = site.serve(&[]).await;
+    site.mail("ada", ", dedup_key => 'reset'").await;
+
+    for person in ["ada", "bob", "early"] {
+        site.wait_for_mail(person).await;
+    }
+    serve.terminate().await;
+    assert_eq!(site.recipients(), ["ada", "bob", "early"]);
+}
+
+#[tokio::test]
+async fn the_rows_of_a_dump_are_held_in_tables_that_a_running_sender_uses() {
+    let mut site = RestoreFixture::production().await;
+    site.dump().await;
+    site.site.database = support::granted_database().await;
     let serve = site.serve(&[]).await;
 
-    site.mail("ada", ", dedup_key => 'reset'").await;
-    site.wait_for_mail("ada").await;
+    load_only_data(&site.site.scratch.join("dump"), &site.database().superuser_url()).await;
+    site.assert_only_new_mail_is_sent("new").await;
+
+    site.release().await.ok();
+    site.assert_the_rest_is_sent_once().await;
     serve.terminate().await;
+}
+
+#[tokio::test]
+async fn old_mail_that_a_slow_load_adds_after_the_hold_is_set_aside_too() {
+    let mut site = RestoreFixture::production().await;
+    site.dump().await;
+    site.site.database = support::granted_database().await;
+    let serve = site.serve(&[]).await;
+
+    site.load(&["--data-only", "--table=database_marks", "--table=webhook_endpoints"]).await;
+    let is_held = "select bool_and(restored_at is not null and served_in[1] <> 0) from postrider.channels";
+    eventually(TIMEOUT, "the hold is complete", async || site.database().scalar(is_held).await).await;
+    site.load(&["--data-only", "--table=deliveries", "--table=bodies"]).await;
+    site.assert_only_new_mail_is_sent("new").await;
+    let is_set_aside = "select exists (select from postrider.deliveries where ready_at > '3000-01-01')";
+    eventually(TIMEOUT, "the mail is set aside", async || site.database().scalar(is_set_aside).await).await;
+
+    site.release().await.ok();
+    site.assert_the_rest_is_sent_once().await;
+    serve.terminate().await;
+}
+
+#[tokio::test]
+#[ignore = "needs third-party programs: make test-peers"]
+async fn on_a_terminal_the_release_names_the_receivers_and_the_backlog_and_asks() {
+    let mut site = RestoreFixture::production().await;
+    site.restore().await;
+    let release = command(&["deliveries", "release", "--restored", "--database-url", &site.database().url()]);
+    let is_held = async || site.run(&["deliveries", "summary"]).await.ok().contains(RELEASE);
+
+    let refused = on_terminal(&release, "[y/N]", "\n").await;
+    for part in ["the webhook endpoints acme at ", "waiting: 1 in email, 1 in webhook", "nothing was changed"] {
+        assert!(refused.drawn.contains(part), "{part}: {refused:?}");
+    }
+    assert!(refused.code != 0 && is_held().await);
+
+    assert_eq!(on_terminal(&release, "[y/N]", "y\n").await.code, 0);
+    assert!(!is_held().await);
 }
 
 #[tokio::test]
@@ -529,8 +592,10 @@ async fn a_copy_of_a_used_template_is_held_with_the_channels_that_are_declared_l
 
 #[tokio::test]
 #[ignore = "slow: make test-long"]
-async fn a_restore_that_gets_the_same_oids_by_chance_is_held() {
+async fn a_dump_of_0_12_that_gets_the_same_oids_by_chance_is_held() {
     let site = RestoreFixture::production().await;
+    site.database().execute("delete from postrider.database_marks").await;
+    site.database().execute("update postrider.deliveries set recorded_on = null").await;
     let from_a_busier_server = "update postrider.channels set marked_by = (marked_by::text::bigint + 1e9)::text::xid8";
     site.database().execute(from_a_busier_server).await;
 
@@ -543,9 +608,14 @@ async fn a_restore_that_gets_the_same_oids_by_chance_is_held() {
 
 #[tokio::test]
 #[ignore = "slow: make test-long"]
-async fn vacuum_full_and_a_template_that_no_sender_has_used_need_no_operator() {
+async fn rewritten_tables_and_a_template_that_no_sender_has_used_need_no_operator() {
     let site = RestoreFixture::production().await;
-    site.database().execute("vacuum full postrider.deliveries, postrider.channels").await;
+    site.database().execute("vacuum full postrider.deliveries, postrider.channels, postrider.database_marks").await;
+    let as_pg_repack = "with rows as (delete from postrider.database_marks returning *)
+                        insert into postrider.database_marks select * from rows";
+    site.database().execute(as_pg_repack).await;
+    // Some providers hide the server's identifier.
+    site.database().execute("revoke execute on function pg_control_system() from public").await;
     let serve = site.serve(&[]).await;
     site.assert_the_rest_is_sent_once().await;
     serve.terminate().await;

@@ -78,6 +78,9 @@ impl Host {
         self.leave_waiting(connection, ada, ben, staff).await;
         let crashed = r#"insert into postrider.replicas values ('0badc0de', '0.1.0', '{"email": {}}', now(), now())"#;
         sqlx::query(crashed).execute(&mut *connection).await.unwrap();
+        let served = "with marked as (insert into postrider.database_marks (oids, server) values ('{1, 2}', 3))
+                      insert into postrider.database_addresses values ('db.example:5432/shop', now())";
+        sqlx::query(served).execute(&mut *connection).await.unwrap();
         let erasure = "insert into postrider.erasures values (now() + interval '1 day', gen_random_uuid())";
         sqlx::query(erasure).execute(&mut *connection).await.unwrap();
         let replaced = "insert into postrider.postponed_cancels (delivery) values (gen_random_uuid())";
