@@ -49,10 +49,13 @@ pub(crate) struct HoldTargetArguments {
 pub(crate) struct ReleaseArguments {
     #[command(flatten)]
     target: HoldTargetArguments,
-    /// Everything that is held because this database was restored from a dump. Pass it after a recovery or a move, and
-    /// never on a copy for tests. Other holds stay. It also succeeds if there was no restore.
+    /// Say that this database is the real one, and release all that is held because it looks like a copy. Pass it after
+    /// every recovery or move, and never on a copy for tests. Other holds stay. It also succeeds if nothing is held.
     #[arg(long, conflicts_with_all = ["channel", "owner", "all", "all_mail"])]
     pub(super) restored: bool,
+    /// With --restored, do not ask for confirmation on a terminal.
+    #[arg(long, conflicts_with_all = ["channel", "owner", "all", "all_mail"])]
+    pub(super) yes: bool,
 }
 
 fn parse_owner(text: &str) -> Result<String, String> {
@@ -253,26 +256,11 @@ async fn hold_channel(connection: &mut PgConnection, channel: &ChannelName, by: 
     Ok(String::new())
 }
 
-async fn release_restored(connection: &mut PgConnection, by: &Operator) -> Result<String, Failure> {
-    let released = queue::release_restored(connection, by).await.map_err(query_failure("releasing the database"));
-    if released.map_err(|failure| failure.advise("repeat the command; it goes on where it stopped"))? {
-        print_stderr(format!("released the restored database, by {}; other holds stay", by.name()));
-    } else {
-        print_stderr("nothing was changed: no restore holds this database");
-    }
-
-    report_held_channels(connection, None).await?;
-    Ok(String::new())
-}
-
 pub(super) async fn release(
     connection: &mut PgConnection,
-    ReleaseArguments { target, restored }: &ReleaseArguments,
+    ReleaseArguments { target, .. }: &ReleaseArguments,
     by: &Operator,
 ) -> Result<String, Failure> {
-    if *restored {
-        return release_restored(connection, by).await;
-    }
     let HoldTargetArguments { channel: Some(channel), owner, .. } = target else {
         return release_all_mail(connection, by).await;
     };

@@ -10,6 +10,7 @@ pub(crate) mod names;
 mod owners;
 mod relocate;
 mod remedy;
+mod restored;
 mod show;
 mod single;
 mod summary;
@@ -223,13 +224,16 @@ pub(crate) async fn run(
             let work = async |connection: &mut PgConnection| hold::hold(connection, target, &by).await;
             run_until_interrupted(signals, with_connection(global, TIMEOUT_HINT, work)).await
         }
+        DeliveriesCommand::Release { whose: ReleaseArguments { restored: true, yes, .. }, by } => {
+            let by = by.operator()?;
+            let work = async |connection: &mut PgConnection| restored::release(connection, *yes, &by).await;
+            // The release changes all the mail that was set aside.
+            run_until_interrupted(signals, with_connection_within(BULK_TIMEOUT, global, BULK_TIMEOUT_HINT, work)).await
+        }
         DeliveriesCommand::Release { whose: target, by } => {
             let by = by.operator()?;
-            // The release of a restored database changes all the mail that was set aside.
-            let (timeout, hint) =
-                if target.restored { (BULK_TIMEOUT, BULK_TIMEOUT_HINT) } else { (COMMAND_TIMEOUT, TIMEOUT_HINT) };
             let work = async |connection: &mut PgConnection| hold::release(connection, target, &by).await;
-            run_until_interrupted(signals, with_connection_within(timeout, global, hint, work)).await
+            run_until_interrupted(signals, with_connection(global, TIMEOUT_HINT, work)).await
         }
         DeliveriesCommand::Held { channel, limit, json } => {
             let work = async |connection: &mut PgConnection| {
