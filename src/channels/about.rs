@@ -146,7 +146,6 @@ fn redact_payload(channel: &str, text: &str, is_erased: bool) -> (Value, Option<
     };
 
     if payload.get(super::simple::payload::MARKER_FIELD).is_some() {
-        // For `Sealed`, the views say that a cancel erases the content. That is true only of mail.
         let reason = if is_erased { Withheld::Sealed } else { Withheld::Secret };
         return (Value::Object(serde_json::Map::new()), Some(reason));
     }

@@ -36,7 +36,7 @@ mod secure;
 pub(crate) mod sent_announcements;
 mod sessions;
 mod spellings;
-mod stream_directory;
+pub(crate) mod stream_directory;
 mod streams;
 mod verification;
 

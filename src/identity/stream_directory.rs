@@ -78,7 +78,7 @@ async fn find_recipients(
 /// Fails for a user of the host's own tables, because the token would name her by a UUID that no receiver knows.
 ///
 /// Only events that serve streams alone are checked. Refusing another would also undo its logouts or SCIM changes.
-async fn check_account_exists(connection: &mut PgConnection, account: AccountId) -> Result<(), sqlx::Error> {
+pub(crate) async fn check_account_exists(connection: &mut PgConnection, account: AccountId) -> Result<(), sqlx::Error> {
     let exists = statement::query_scalar("select exists (select from postrider_identity.accounts a where a.id = $1)");
     if exists.bind(account).fetch_one(connection).await? {
         return Ok(());

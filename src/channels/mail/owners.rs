@@ -63,7 +63,7 @@ async fn refuse_second_meaning(
 
     meanings.map_or(Ok(()), |second| {
         Err(sqlx::Error::InvalidArgument(format!(
-            "the name means two people: it is the user name of the account {account}, and {second}"
+            "the name can mean two people: it is the user name of the account {account}, and {second}"
         )))
     })
 }

@@ -105,6 +105,12 @@ pub(crate) fn concerns_streams(event: &Occurred<'_>) -> bool {
         || event.of::<StreamUpdated>().is_some()
 }
 
+/// The account that the tokens for `event` would name.
+#[cfg(feature = "embed")]
+pub(crate) fn account_of(event: &Occurred<'_>) -> Option<AccountId> {
+    AccountEvent::from_event(event).map(|event| event.account)
+}
+
 /// The tokens for an event, one for each stream whose receiver asked for it. `destination` chooses the streams: it
 /// returns `None` for those of another channel. Events that are not for receivers have no tokens.
 pub(crate) async fn build_stream_messages(

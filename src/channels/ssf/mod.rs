@@ -59,7 +59,7 @@ pub use crate::identity::directory::signals::{
 
 pub(crate) use self::fan_out::build_stream_messages;
 #[cfg(feature = "embed")]
-pub(crate) use self::fan_out::concerns_streams;
+pub(crate) use self::fan_out::{account_of, concerns_streams};
 pub(crate) use self::order::{build_ordered_deliveries, with_ordering_effect};
 pub(crate) use self::payload::StoredSetPayload;
 pub(crate) use self::response::classify_push_response;

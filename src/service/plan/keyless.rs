@@ -19,6 +19,7 @@ use crate::host::channel::{Channel, ChannelPolicy, Channels, Page};
 use crate::identity::ReferenceDirectory;
 use crate::identity::directory::Directory;
 use crate::identity::directory::events::{AnnouncementSent, Notified, SessionRevoked};
+use crate::identity::stream_directory::check_account_exists;
 use crate::model::delivery::NewDelivery;
 use crate::model::directory::{DirectoryTables, NotImplementedError};
 use crate::model::event::{Occurred, RecordError};
@@ -109,14 +110,26 @@ impl Keyless {
         Ok(false)
     }
 
-    /// Records for streams like `channel`, but does not refuse an event about a user of the host's own tables.
+    /// Records for streams like `channel`, but records nothing about a user whom only the host's tables have.
     async fn stream_deliveries(
         &self,
         channel: impl Channel,
         connection: &mut PgConnection,
         event: &Occurred<'_>,
     ) -> Result<Vec<NewDelivery>, RecordError> {
-        match channel.deliveries(connection, event).await {
+        let recording = async {
+            let deliveries = channel.deliveries(connection, event).await?;
+            // Such a host records `SessionRevoked` for its logouts, and tells the streams of that by `tell_streams`.
+            if let Some(account) = ssf::account_of(event)
+                && !deliveries.is_empty()
+                && !self.directory.reads_reference_tables()
+            {
+                check_account_exists(connection, account).await?;
+            }
+            Ok(deliveries)
+        };
+
+        match recording.await {
             Err(RecordError::Database(sqlx::Error::InvalidArgument(why))) => {
                 self.warn_once(event, &why);
                 Ok(Vec::new())

@@ -209,6 +209,7 @@ async fn a_host_without_the_settings_records_for_each_stream_and_destination_tha
         by: Initiator::User,
     };
     assert_eq!(post.recorder().record(&mut connection, &stranger).await.unwrap().deliveries, []);
+    assert_eq!(post.recorder().record(&mut connection, &session_revoked()).await.unwrap().deliveries, []);
     post.shut_down().await;
 }
 

@@ -159,7 +159,7 @@ async fn a_name_that_means_two_people_is_refused() {
     for name in ["7", "bob-8", "ada@rcpt.example", "kim@rcpt.example"] {
         for command in ["hold", "release", "make-due"] {
             let (code, said) = on_owner(&database, command, name).await;
-            assert!(code == Some(2) && said.contains("means two people"), "{command} {name}: {said}");
+            assert!(code == Some(2) && said.contains("can mean two people"), "{command} {name}: {said}");
         }
     }
     assert_eq!(database.scalar::<i64>(HOLDS).await, 0);

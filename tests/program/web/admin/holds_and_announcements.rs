@@ -264,6 +264,6 @@ async fn a_name_that_means_two_people_holds_nobody() {
     let page = Page::start().await;
     page.sql("select postrider.put_account('42', 'ada')::text || postrider.put_account('7', '42')::text").await;
     let refused = page.post("/holds", &[("act", "hold"), ("channel", "email"), ("owner", "42")]).await;
-    shows(&refused.2, &["Nothing was done", "means two people"], &[]);
+    shows(&refused.2, &["Nothing was done", "can mean two people"], &[]);
     assert_eq!(page.sql("select owner from postrider.delivery_holds").await, [""; 0]);
 }
