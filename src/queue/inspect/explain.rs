@@ -12,6 +12,7 @@ use crate::model::boxed::BoxFuture;
 use crate::model::diagnosis::{
     AttemptError, DelayCause, DeliverySituation, DeliveryState, Diagnosis, Finding, StateLabel,
 };
+use crate::model::error_kinds::ADDRESS_HELD;
 use crate::model::hold::HoldKind;
 use crate::model::policy::MAIL_CHANNELS;
 use crate::queue::scheduler::LARGE_BODY_BYTES;
@@ -175,7 +176,8 @@ impl DeliveryReasons {
                 None => given_policy().and_then(|policy| TimeDelta::from_std(policy.max_age).ok()),
             };
             // A hold stops the channel's maximum age, unless probes test the receiver. The delivery's own expiry stays.
-            let is_ageing = finding.restrictions.held_since.is_none() || finding.restrictions.is_probed;
+            let is_ageing = (finding.restrictions.held_since.is_none() || finding.restrictions.is_probed)
+                && finding.group.fault.error != ADDRESS_HELD.name();
             let channel_expiry = max_age.filter(|_| is_ageing).map(|max_age| details.ages_from + max_age);
             let expires_at = channel_expiry
                 .into_iter()

@@ -19,7 +19,7 @@ use crate::queue::rows::interval;
 const RECHECK_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// An address, and the owner under which its hold is stored.
-#[derive(Debug, sqlx::FromRow)]
+#[derive(Debug)]
 pub(crate) struct AddressOwner {
     pub(crate) address: String,
     pub(crate) owner: String,
@@ -35,12 +35,22 @@ pub(crate) async fn read_address(
         return Ok(None);
     }
 
-    let read = sqlx::query_as(
-        "select a.address, postrider.mail_owner(account => null, address => a.address)::text as owner
-           from postrider.mail_address($1) as a (address)
-          where a.address is not null",
-    );
-    read.bind(name).fetch_optional(connection).await
+    let read = sqlx::query_scalar::<_, Option<String>>("select postrider.mail_address($1)").bind(name);
+    let Some(typed) = read.fetch_one(&mut *connection).await? else { return Ok(None) };
+    let address = with_unicode_domain(typed);
+
+    let owner = sqlx::query_scalar("select postrider.mail_owner(account => null, address => $1)::text");
+    let owner = owner.bind(&address).fetch_one(connection).await?;
+    Ok(Some(AddressOwner { address, owner }))
+}
+
+/// An international domain has many spellings, and the database may not know their letter case. An attempt finds this
+/// one from any of them.
+fn with_unicode_domain(address: String) -> String {
+    match address.rsplit_once('@').map(|(local_part, domain)| (local_part, idna::domain_to_unicode(domain))) {
+        Some((local_part, (domain, Ok(())))) => format!("{local_part}@{domain}"),
+        _ => address,
+    }
 }
 
 /// Lets the owner's hold cover all mail to the address. Returns false if it does already.

@@ -68,7 +68,7 @@ async fn a_hold_of_an_address_is_one_row_that_keeps_back_the_mail_of_any_account
     let (database, url) = (&post.database, post.database.url());
     let reset = |to: &str, account: &str| Mail::new("Reset", "Text").to(to).about(account);
     post.becomes(post.send(reset("ada@bücher.example", "42")).await, "succeeded").await;
-    assert_eq!(on_owner(database, "hold", "Ada@bücher.example").await.0, Some(0));
+    assert_eq!(on_owner(database, "hold", "Ada@BÜCHER.example").await.0, Some(0));
     assert_eq!(database.scalar::<i64>(HOLDS).await, 1);
     assert!(run(&["deliveries", "held", "--database-url", &url]).await.ok().contains("Ada@bücher.example"));
 
@@ -80,7 +80,8 @@ async fn a_hold_of_an_address_is_one_row_that_keeps_back_the_mail_of_any_account
         post.becomes(id, "pending address_held").await;
     }
     let explained = run(&["deliveries", "explain", &known.to_string(), "--database-url", &url]).await.ok();
-    assert!(explained.contains("an operator holds all mail to the recipient's address"), "{explained}");
+    assert!(explained.contains("An operator holds all mail to the recipient's address"), "{explained}");
+    assert!(!explained.contains("maximum age"), "{explained}");
 
     // A day is the maximum age, but it starts over with each deferral.
     let a_day_passes = "update postrider.deliveries
