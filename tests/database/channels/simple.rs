@@ -310,7 +310,7 @@ async fn answers_ages_and_keys_decide_the_outcome() {
     world.until(first, "status = 'failed' and last_error = '400'").await;
     world.until(second, "status = 'pending' and not claimable").await;
     queue::cancel(&mut world.database.connect().await, first, &Operator::new("ida").unwrap()).await.unwrap();
-    world.until(first, "payload -> 'message' = '{}'").await;
+    world.until(first, "status = 'cancelled' and payload -> 'message' ? 'sealed'").await;
     world.until(second, "status = 'succeeded'").await;
     world.post.shut_down().await;
 }

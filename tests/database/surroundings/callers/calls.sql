@@ -104,7 +104,7 @@ select postrider.hold_with_customer('letters'::label, 'Acme', '{Ida}', 'kim', fa
 select postrider.follow_endpoint_release('webhook'::label, '00000000000000000000000000009001', true)
 delete from postrider.delivery_holds
 update postrider_identity.oidc_clients set backchannel_logout_uri = 'https://shop.example/3'::label
-insert into postrider.deliveries (id, event_id, channel, owner, destination, payload, expires_at) values ('00000000000000000000000000000006', postrider.new_id(), 'email', 'ida', 'there', '{"message": {"sealed": "AQ=="}}', '2999-01-01Z')
+insert into postrider.deliveries (id, event_id, channel, owner, destination, payload, expires_at) values ('00000000000000000000000000000006', postrider.new_id(), 'email', 'ida', 'there', '{"message": {"sealed": "AQ=="}}', pg_catalog.statement_timestamp() + pg_catalog.make_interval(hours => 1))
 update postrider.deliveries set status = 'failed' where ctid = host.row_of('00000000000000000000000000000006')
 insert into postrider.deliveries (id, event_id, channel, owner, destination, payload, ordering_key, ordinal) select '00000000000000000000000000000007', postrider.new_id(), 'scim', 'ida', 'there', '{}', 'Ida', last_ordinal from postrider.draw_ordinals('scim', 'Ida'::label, 1)
 update postrider.deliveries set status = 'failed' where ctid = host.row_of('00000000000000000000000000000007')
