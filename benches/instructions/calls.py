@@ -83,8 +83,7 @@ UNPREPARED_JOB = mail_job(SHORT_TEXT, is_prepared=False)
 
 LOGOUT = prepared("log_out_client('app', %s, %s, %s)", lambda n: [LOGOUT_URI, f"user-{n}", str(n)])
 SEALED_MAIL = prepared(
-    "send_mail(array[%s], sealed => %s, headers => %s, max_age => interval '1 hour')",
-    lambda n: [address(n), SEALED, json.dumps({"From": SENDER})],
+    "send_mail(array[%s], sealed => %s, max_age => interval '1 hour')", lambda n: [address(n), SEALED]
 )
 TWO_RECIPIENTS = prepared("send_mail(array[%s, %s], %s, %s)", lambda n: [address(n), address(-n), SUBJECT, SHORT_TEXT])
 REPLACE = ", dedup_key => 'reset', replace => true"

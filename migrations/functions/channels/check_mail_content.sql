@@ -21,10 +21,8 @@ begin
     if mime is not null then
         is_one_kind := num_nonnulls(subject, text, html, reply_to, headers, template, fields, language, sealed, attachments) = 0;
     elsif sealed is not null then
-        is_one_kind := num_nonnulls(subject, text, html, reply_to, language, attachments) = 0
-            and (fields is null or template is not null)
-            -- Hosts of 0.11.0 repeat these two headers of a sealed MIME message. They are ignored.
-            and case when jsonb_typeof(headers) = 'object' then headers - '{From,Sender}'::text[] = '{}' else headers is null end;
+        is_one_kind := num_nonnulls(subject, text, html, reply_to, headers, language, attachments) = 0
+            and (fields is null or template is not null);
     elsif template is not null then
         is_one_kind := coalesce(subject, text, html) is null;
     else

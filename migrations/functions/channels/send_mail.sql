@@ -48,12 +48,13 @@ begin
     <<short_way>>
     begin
         exit short_way when pg_collation_for(recipients) <> '"default"' or bulk or mime is not null or delay <> '0'
-                         or coalesce(fields, attachments) is not null or coalesce(reply_to, template, language) is not null
+                         or coalesce(headers, fields, attachments) is not null
+                         or coalesce(reply_to, template, language) is not null
                          or (case when replace then dedup_key is null else dedup_key is not null end) or cardinality(recipients) <> 1;
         exit short_way when (octet_length(mailbox) <= 64 and mailbox ~ plain_address) is not true;
         if sealed is null then
             -- These texts fit into the payload even if each byte needs an escape.
-            exit short_way when (headers is null and least(octet_length(text), octet_length(html)) > 0
+            exit short_way when (least(octet_length(text), octet_length(html)) > 0
                                  and greatest(octet_length(text), octet_length(html)) <= 20000
                                  and octet_length(subject) <= 998 and subject !~ E'[[:cntrl:]\\u2028\\u2029]') is not true;
         else
@@ -69,9 +70,6 @@ begin
                 origin := rtrim(split_part(sender, '<', 2), '>');
             end if;
             exit short_way when (octet_length(origin) <= 64 and origin ~ plain_address) is not true;
-        end if;
-        if headers is not null then
-            exit short_way when headers <> jsonb_build_object('From', headers ->> 'From');
         end if;
 
         if max_age is not null then

@@ -63,25 +63,7 @@ const SEAL: &[Argument] = &[
         &["seal(100)", "seal(38)", "seal(2086)", "seal(2087)", "seal(184358)"],
         &["null", "''", "seal(37)", "seal(184359)", "set_byte(seal(100), 0, 2)"],
     ),
-    argument(
-        "headers",
-        &[
-            r#"'{"From": "a@shop.example"}'"#,
-            "null",
-            r#"'{"From": "Shop <b@x>, c@shop.example"}'"#,
-            r#"'{"From": "a@elsewhere.example"}'"#,
-            r#"'{"From": null}'"#,
-        ],
-        &[
-            "'{}'",
-            "'null'",
-            r#"'"From"'"#,
-            r#"'["From"]'"#,
-            r#"'{"From": 7}'"#,
-            r#"'{"From": "a@shop.example", "Sender": "a@elsewhere.example"}'"#,
-            r#"'{"From": "a@shop.example", "X-Shop": "7"}'"#,
-        ],
-    ),
+    argument("headers", &["null"], &["'{}'", "'null'", r#"'["From"]'"#, r#"'{"From": "a@shop.example"}'"#]),
     argument("sender", &["'post@shop.example'", "null", "'Müller & Co. <post@shop.example>'"], OTHER_SENDERS),
 ];
 

@@ -354,6 +354,7 @@ async fn bad_arguments_are_refused_at_the_call_with_a_hint() {
         (r"mime => convert_to(E'To: a\n\n' || repeat('x', 999), 'UTF8')", "998 bytes"),
         ("mime => convert_to(repeat('x', 16777217), 'UTF8')", "at most 16777216"),
         (r#"sealed => '\x01', headers => '{"X-A": "b"}'"#, "belong inside"),
+        (r#"sealed => '\x01', headers => '{"From": "a@b.example"}'"#, "belong inside"),
         ("sealed => convert_to(repeat('01', 40), 'UTF8')", "not hex or base64"),
     ] {
         let refused = refusal(&database, &format!("array['a@b.example'], {content}")).await;
