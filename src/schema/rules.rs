@@ -100,9 +100,6 @@ async fn no_migration_holds_up_logins() {
     let server = PrivatePostgres::start_blocking(options).unwrap();
     let connection = &mut PgConnection::connect(&server.url("postgres")).await.unwrap();
     execute_sql(connection, "create schema postrider").await;
-    // Identity migration 24 reads the list that `migrate` keeps.
-    execute_sql(connection, "create table postrider.identity_migrations (version bigint, installed_on timestamptz)")
-        .await;
     let mut broken = Vec::new();
     let mut of_harmful = Vec::new();
     for part in [&QUEUE_SCHEMA, &IDENTITY_SCHEMA] {
