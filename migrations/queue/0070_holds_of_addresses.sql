@@ -2,4 +2,3 @@
 
 alter table postrider.delivery_holds add column address text;
 comment on column postrider.delivery_holds.address is 'Set if the hold also covers the mail of other owners to this address. The owner is derived from it. After an erasure, it is the word erased.';
-comment on table postrider.erasures is 'Failed and cancelled messages with a maximum age of their own, and when cleanup erases their content.';
