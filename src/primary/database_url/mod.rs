@@ -9,8 +9,8 @@
 //! - `PGPORT` applies to every host without a port. `PGHOST` does not apply beside a `hostaddr` in the URL, nor
 //!   `PGHOSTADDR` beside a socket's folder in the URL.
 //! - `+` means a space in every parameter except `password`. An `@` in a database's name must be written as `%40`.
-//! - It trusts the public certificate authorities in addition to `sslrootcert`. So `verify-ca`, and `require` with a
-//!   root, check the server's name too, like `verify-full`.
+//! - It trusts the public certificate authorities in addition to `sslrootcert`. So `verify-ca` checks the server's name
+//!   too, like `verify-full`.
 //! - It verifies a server's certificate only if that is of X.509 version 3 and does not have `CA:TRUE`.
 //! - `target_session_attrs=any` takes no standby, because nothing can be sent from one. Values that ask for a standby
 //!   are refused.
@@ -127,6 +127,12 @@ fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Databa
     let session_attrs = session_attrs.or_else(|| variable("PGTARGETSESSIONATTRS"));
     let needs_writable = session_attrs.is_some_and(|value| value.eq_ignore_ascii_case("read-write"));
     let security = TlsSettings::take_from(&mut parameters, &variable)?;
+    if security.verifies_only_ca() {
+        tracing::warn!(
+            "the database's name is not checked, so any public certificate passes; use sslmode=verify-full if the \
+             server's certificate has the host's name, or else your provider's proxy"
+        );
+    }
     if variable("PGSERVICE").is_some() {
         tracing::warn!("ignoring PGSERVICE; write the service's host, user and database into the database URL");
     }
@@ -220,7 +226,7 @@ mod tests {
             ("ssl=true", "Require"),
             ("requiressl=1", "Require"),
             ("sslmode=verify-full&ssl=true", "VerifyFull"),
-            ("sslmode=require&sslrootcert=ca.pem", "VerifyFull"),
+            ("sslmode=require&sslrootcert=ca.pem", "VerifyCa"),
             ("sslmode=require&sslrootcert=", "Require"),
             ("sslmode=verify-ca&sslrootcert=ca.pem", "VerifyFull"),
             ("sslrootcert=system", "VerifyFull"),

@@ -73,6 +73,10 @@ impl TlsSettings {
         Ok(Self { mode, roots })
     }
 
+    pub(super) const fn verifies_only_ca(&self) -> bool {
+        matches!(self.mode, PgSslMode::VerifyCa)
+    }
+
     pub(super) fn roots_file(&self) -> Option<&str> {
         self.roots.as_deref().filter(|roots| *roots != "system" && !inline_roots::is_pem(roots))
     }
@@ -84,7 +88,7 @@ impl TlsSettings {
         }
         let options = options.ssl_mode(self.mode);
         // The other modes read no roots, so damaged ones must not fail them.
-        let verifies = matches!(self.mode, PgSslMode::VerifyFull);
+        let verifies = matches!(self.mode, PgSslMode::VerifyCa | PgSslMode::VerifyFull);
         Ok(match self.roots.as_deref() {
             Some("system") => options.ssl_root_cert_from_pem(system_roots_pem()),
             Some(text) if verifies && inline_roots::is_pem(text) => {
@@ -133,9 +137,11 @@ fn resolve_mode(mode: Option<&str>, roots: Option<&str>) -> Result<PgSslMode, Ur
                 url_error("has sslrootcert=system with a weak sslmode").with_advice("write sslmode=verify-full")
             );
         }
-        // libpq checks only the authority here, and trusts only the roots. sqlx always adds the public authorities, and
-        // takes no other verifier. Without a check of the name, anyone's certificate would pass.
-        (Some(PgSslMode::VerifyCa), _) | (Some(PgSslMode::Require), Some(_)) => PgSslMode::VerifyFull,
+        // sqlx always trusts the public authorities too. Without a check of the name, anyone's certificate would pass.
+        (Some(PgSslMode::VerifyCa), _) => PgSslMode::VerifyFull,
+        // `require` promises only encryption. As in libpq, roots add a check of the authority. Unlike libpq, sqlx
+        // cannot trust those roots alone: it takes no other store and no verifier.
+        (Some(PgSslMode::Require), Some(_)) => PgSslMode::VerifyCa,
         (mode, _) => mode.unwrap_or_default(),
     })
 }

@@ -33,7 +33,7 @@ impl TlsFiles {
                 }
             }
         }
-        if modes().any(|mode| matches!(mode, PgSslMode::VerifyFull))
+        if modes().any(|mode| matches!(mode, PgSslMode::VerifyCa | PgSslMode::VerifyFull))
             && let Some(path) = roots
         {
             paths_by_setting.push(("the root certificate of sslrootcert (PGSSLROOTCERT)", path.to_owned()));

@@ -42,7 +42,6 @@ async fn a_refused_certificate_of_the_database_gets_advice_about_certificates() 
         (Ca::new().certify(&["127.0.0.1"]), &own, "verify-full", "PGSSLROOTCERT"),
         // A public authority would certify a stranger in the same way.
         (trusted.certify(&["stranger.example"]), &trusted, "verify-ca", "lacks the URL's host"),
-        (trusted.certify(&["stranger.example"]), &trusted, "require", "as at Cloud SQL"),
     ] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (address, root) = (listener.local_addr().unwrap(), ca.path().display());

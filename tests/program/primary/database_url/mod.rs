@@ -115,7 +115,7 @@ async fn the_connection_goes_to_hostaddr_and_the_certificate_is_checked_for_the_
         let whole = format!("{url}&host={host}&hostaddr=127.0.0.1&sslmode=verify-full");
         let in_url = command(&["deliveries", "list", "--database-url", &whole]);
         let mut in_variables = command(&["deliveries", "list", "--database-url", &url]);
-        in_variables.envs([("PGHOST", host), ("PGHOSTADDR", "127.0.0.1"), ("PGSSLMODE", "require")]);
+        in_variables.envs([("PGHOST", host), ("PGHOSTADDR", "127.0.0.1"), ("PGSSLMODE", "verify-ca")]);
 
         for list in [in_url, in_variables] {
             let done = run_command(list).await;
