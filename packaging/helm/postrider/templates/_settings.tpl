@@ -44,7 +44,7 @@
       {{- /* Base64 has slashes too, but no dot or underscore, and a key takes over 40 characters. */}}
       {{- $isPath := regexMatch "^(/.*|[\\w/.@ -]*[.][\\w/.@ -]+(#.*)?)$" (trim .) }}
       {{- $isBase64 := and (regexMatch "^[A-Za-z0-9+/]{43,}=*$" (trim .)) (regexMatch "[A-Z]" .) }}
-      {{- $hasKey = or $hasKey $isBase64 (not $isPath) }}
+      {{- $hasKey = or $hasKey $isBase64 (not (or $isPath (eq (trim .) "none"))) }}
     {{- end }}
     {{- if $hasKey }}
 WARNING: {{ $name }} of {{ $.name }} seems to hold a key, which every reader of pods can see. If so, put a new key in one
