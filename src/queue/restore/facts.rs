@@ -48,6 +48,8 @@ pub(super) struct AddressFacts {
     pub(super) last_use: Option<DateTime<Utc>>,
     /// The last heartbeat of the replicas at stored addresses that have not shut down.
     pub(super) last_heartbeat: Option<DateTime<Utc>>,
+    #[cfg_attr(not(feature = "embed"), allow(dead_code))]
+    pub(super) server_started_at: DateTime<Utc>,
 }
 
 #[derive(Debug, Default, sqlx::FromRow)]
@@ -140,7 +142,7 @@ impl AddressFacts {
             "select pg_catalog.bool_or(a.address = any ($1)) is true as is_known,
                     ($1 <@ pg_catalog.array_agg(a.address)
                            filter (where a.used_at > pg_catalog.statement_timestamp() - interval '1 hour')) is true as is_fresh,
-                    pg_catalog.max(a.used_at) as last_use,
+                    pg_catalog.max(a.used_at) as last_use, pg_catalog.pg_postmaster_start_time() as server_started_at,
                     (select pg_catalog.max(r.seen_at) from postrider.replicas r
                       where r.addresses is null
                          or r.addresses && array(select known.address from postrider.database_addresses known)) as last_heartbeat

@@ -4,7 +4,7 @@ use sqlx::{Connection, PgConnection};
 
 use super::facts::DatabaseFacts;
 use super::mail::{MailCursor, has_due_old_mail, set_aside};
-use super::marks::{lock_marks_and_channels, mark_channels_as_copied, mark_channels_as_own, renew_mark};
+use super::marks::{lock_marks_and_channels, mark_channels_as_copied, mark_channels_as_own, replace_marks};
 use super::verdict::{Silence, Verdict, judge};
 use crate::model::diagnosis::{RESTORE_HOLD_AUTHOR, URGENT_MAIL_CHANNEL};
 
@@ -32,7 +32,8 @@ pub(super) async fn hold_copy(
         let store = sqlx::query("update postrider.channels set old_mail_before = $1");
         store.bind(old_mail.recorded_before()).execute(&mut *transaction).await?;
         mark_channels_as_copied(&mut transaction).await?;
-        renew_mark(&mut transaction, &facts).await?;
+        // A snapshot gets a fingerprint of its own too, so that claims notice when it is reset from the original.
+        replace_marks(&mut transaction, &facts).await?;
     }
     transaction.commit().await
 }

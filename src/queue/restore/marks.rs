@@ -25,12 +25,13 @@ pub(super) async fn lock_marks_and_channels(transaction: &mut PgConnection) -> R
     sqlx::query(lock).execute(transaction).await.map(drop)
 }
 
-/// Replaces all marks by one of this database, unless it has just that. Read `facts` after [`lock_marks`].
+/// Like [`replace_marks`], unless the mark is current. A new one stops all claims until their process checks again.
 pub(super) async fn renew_mark(transaction: &mut PgConnection, facts: &DatabaseFacts) -> Result<(), sqlx::Error> {
-    if facts.has_current_mark() {
-        return Ok(());
-    }
+    if facts.has_current_mark() { Ok(()) } else { replace_marks(transaction, facts).await }
+}
 
+/// Replaces all marks by one of this database. Read `facts` after [`lock_marks`].
+pub(super) async fn replace_marks(transaction: &mut PgConnection, facts: &DatabaseFacts) -> Result<(), sqlx::Error> {
     // A mark that a load has committed since the read must stay, so this deletes only those that were judged.
     let replace = sqlx::query_scalar(
         "with judged as (delete from postrider.database_marks m where m.id = any ($1))

@@ -56,12 +56,18 @@ pub(crate) async fn hold_if_restored(connection: &mut PgConnection) -> Result<bo
 
 /// Waits for the verdict on a database that has new `addresses`, for up to 15 s. Holds it if it is a copy, and returns
 /// whether it is. This is for a process that may only start on a copy.
+///
+/// Such a process must not hold the real database while its replicas are down, because it would then take its mail. So
+/// this also demands that the server has started after the last heartbeat, as that of a snapshot has.
 #[cfg(feature = "embed")]
 pub(crate) async fn hold_if_snapshot(connection: &mut PgConnection, addresses: &[String]) -> Result<bool, sqlx::Error> {
     let mut silence = None;
     loop {
-        match judge(&DatabaseFacts::read(connection, Some(addresses)).await?, silence) {
+        let facts = DatabaseFacts::read(connection, Some(addresses)).await?;
+        let is_same_server = facts.address.is_some_and(|known| known.last_heartbeat > Some(known.server_started_at));
+        match judge(&facts, silence) {
             Verdict::Own => return Ok(false),
+            Verdict::Undecided(..) if is_same_server => return Ok(false),
             Verdict::Undecided(_, so_far) => silence = Some(so_far),
             Verdict::Copy(_) | Verdict::Held => break,
         }

@@ -113,7 +113,13 @@ mod tests {
 
     /// A database with a running replica, as a second replica finds it.
     fn production() -> DatabaseFacts {
-        let address = AddressFacts { is_known: true, is_fresh: true, last_use: ago(900), last_heartbeat: ago(2) };
+        let address = AddressFacts {
+            is_known: true,
+            is_fresh: true,
+            last_use: ago(900),
+            last_heartbeat: ago(2),
+            server_started_at: NOW,
+        };
         let (oids, server, marks) = (vec![10, 20], Some(1), vec![mark()].into());
         DatabaseFacts { now: NOW, oids, server, marks, address: Some(address), ..DatabaseFacts::default() }
     }

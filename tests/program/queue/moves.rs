@@ -189,9 +189,10 @@ async fn a_mail_catcher_starts_on_a_branch_but_not_through_a_tunnel_to_the_origi
     site.original.execute(real_relay).await;
     let branch = site.original.branch(site.scratch.join("branch")).await;
 
+    // The original is not held either while its replicas are down.
+    production.kill().await;
     run_command(site.serve_command("tunnel", &site.original)).await.failed(2, &["mail catcher"]);
     assert!(!site.original.finds(IS_HELD).await);
-    production.terminate().await;
 
     let preview = site.serve("b", &branch).await;
     assert!(branch.finds(IS_HELD).await);

@@ -20,7 +20,7 @@ use crate::dev_mark::{ServedBy, mark_as_dev, mark_as_service, served_by};
 use crate::failure::{Exit, Failure};
 
 /// The advisory locks of a running `dev` and demo. Each key is the command's name in ASCII.
-/// Release 0.11.0 takes these locks too.
+/// Other releases take these locks too.
 const DEV_LOCK_KEY: i64 = 0x64_6576;
 const DEMO_LOCK_KEY: i64 = 0x6465_6d6f;
 /// Longer than a start takes. If this process dies meanwhile, its next start still knows the database as its own.
