@@ -54,7 +54,7 @@ select postrider.send_mail('{ida@rcpt.example}', account => 'Ida'::label, mime =
 select postrider.send_mail('{ida@rcpt.example}', 'Hi', 'Again', dedup_key => 'hi'::label, replace => true, reference => 'Code'::label)
 select postrider.send_mail('{ida@rcpt.example}', 'Hi', 'News', bulk => true), postrider.channel_of_bulk_mail()
 select postrider.send_mail(array['Ida@rcpt.example'::label], 'Hi', 'Hello', sender => 'Ida <ida@ID.example>', max_age => '100 days')
-select postrider.send_mail(array['Ida@rcpt.example'::label], sealed => pg_catalog.decode(pg_catalog.repeat('01', 3000), 'hex'), headers => '{"From": "a@id.example"}', max_age => '200 days')
+select postrider.send_mail(array['Ida@rcpt.example'::label], sealed => pg_catalog.decode(pg_catalog.repeat('01', 3000), 'hex'), max_age => '200 days')
 select postrider.send_mail_in_full(array['Ida@rcpt.example'::label], 'Hi', 'Hello', null, null, null, null, null, null, null, null, null, null, null, null, null, null, null, null, null, null)
 select postrider.key_of_mail('Code'::label, 'Ida@rcpt.example'), postrider.wake_channel('letters'::label), postrider.this_database() is null
 select postrider.log_out_client('Shop'::label, 'https://shop.example/out'::label, 'Ida')
