@@ -3,6 +3,7 @@
 use sqlx::postgres::PgDatabaseError;
 
 use crate::model::event::RecordError;
+use crate::model::quotes::trim_whitespace_and_bom;
 use crate::queue::record::Refusal;
 
 /// An action on a receiver was refused or failed. Nothing changed.
@@ -74,6 +75,14 @@ impl ReceiverError {
 
     pub(crate) fn refused_with_hint(why: impl Into<String>, next: &str) -> Self {
         Self::Refused { why: why.into(), next: Some(next.to_owned()) }
+    }
+
+    /// Refuses a name with white space around it. Nobody sees that space, and no call would match the name.
+    pub(crate) fn check_trimmed(setting: &'static str, name: Option<&str>) -> Result<(), Self> {
+        if name.is_none_or(|name| trim_whitespace_and_bom(name) == name) {
+            return Ok(());
+        }
+        Err(Self::Invalid { setting, why: "it begins or ends with white space; remove that".to_owned() })
     }
 }
 

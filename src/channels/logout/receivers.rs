@@ -99,6 +99,7 @@ impl ReceiverKind for Clients {
         _: &AddressPolicy,
     ) -> Result<String, ReceiverError> {
         let id = settings.id.as_deref().filter(|id| !id.is_empty()).ok_or(ReceiverError::Missing("id"))?;
+        ReceiverError::check_trimmed("id", Some(id))?;
         // The id becomes the owner of deliveries, so a longer one would fail the host's logouts.
         if id.len() > MAX_KEY_BYTES {
             return Err(ReceiverError::Invalid {

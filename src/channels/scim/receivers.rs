@@ -133,6 +133,7 @@ impl ReceiverKind for Destinations {
         settings: &DestinationSettings,
         policy: &AddressPolicy,
     ) -> Result<String, ReceiverError> {
+        ReceiverError::check_trimmed("name", settings.name.as_deref())?;
         let destination = NewDestination {
             name: settings.name.as_deref().filter(|name| !name.is_empty()).ok_or(ReceiverError::Missing("name"))?,
             base_url: url.ok_or(ReceiverError::Missing("url"))?,
@@ -158,6 +159,7 @@ impl ReceiverKind for Destinations {
         url: Option<&str>,
         settings: &DestinationSettings,
     ) -> Result<(), ReceiverError> {
+        ReceiverError::check_trimmed("name", settings.name.as_deref())?;
         if url.is_some_and(|url| url.contains('?')) {
             return Err(ReceiverError::refused(DestinationRefused::Query));
         } else if settings.name.as_deref() == Some("") {

@@ -83,6 +83,9 @@ impl StreamSettings {
         if [&self.name, &self.audience].into_iter().flatten().any(String::is_empty) {
             return Err(ReceiverError::refused("the name and the audience must not be empty"));
         }
+        ReceiverError::check_trimmed("name", self.name.as_deref())?;
+        ReceiverError::check_trimmed("audience", self.audience.as_deref())?;
+
         let Some(words) = &self.events else { return Ok((EventType::ALL.to_vec(), RiscEvent::ALL.to_vec())) };
         let mut events = Vec::new();
         let mut risc_events = Vec::new();

@@ -122,6 +122,7 @@ impl ReceiverKind for Endpoints {
         };
         let url = Destination::parse_with(endpoint.url, policy)
             .map_err(|error| ReceiverError::refused(format!("URL: {error}")))?;
+        ReceiverError::check_trimmed("customer", settings.customer.as_deref())?;
         validate_settings(Some(endpoint.owner), Some(endpoint.event_types)).map_err(ReceiverError::refused)?;
 
         let id = insert_endpoint(connection, &endpoint, &url).await?;
@@ -137,6 +138,7 @@ impl ReceiverKind for Endpoints {
         url: Option<&str>,
         settings: &EndpointSettings,
     ) -> Result<(), ReceiverError> {
+        ReceiverError::check_trimmed("customer", settings.customer.as_deref())?;
         validate_settings(settings.customer.as_deref(), settings.event_types.as_deref())
             .map_err(ReceiverError::refused)?;
         let id = EndpointId(receiver.id.parse().unwrap_or_default());

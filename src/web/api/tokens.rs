@@ -13,6 +13,7 @@ use uuid::Uuid;
 
 use crate::customer::{NameError, check_name};
 use crate::identity::directory::TokenDigest;
+use crate::model::quotes::trim_whitespace_and_bom;
 use crate::queue::{Operator, interval, log_action};
 
 /// Lets scanners for leaked secrets recognize a token.
@@ -117,7 +118,7 @@ pub enum TokenError {
     #[error("a token's name has 1 to 100 characters, none of them a control character")]
     Name,
     /// The customer is not valid.
-    #[error("a customer has 1 to 500 bytes")]
+    #[error("a customer has 1 to 500 bytes, and no white space around them")]
     Customer,
     /// The customer's endpoints would hear of other customers.
     #[error("the customer `postrider` hears of the holds of all customers, so no token can be limited to it")]
@@ -246,7 +247,8 @@ pub(super) async fn issue(
 fn check_name_and_scope(name: &str, scope: &Scope) -> Result<(), TokenError> {
     let customer = scope.customer.as_deref();
     let customer_error = customer.and_then(|customer| check_name(customer).err());
-    if customer_error == Some(NameError::Length) {
+    let is_padded = customer.is_some_and(|customer| trim_whitespace_and_bom(customer) != customer);
+    if customer_error == Some(NameError::Length) || is_padded {
         Err(TokenError::Customer)
     } else if Operator::new(name).is_none() || name.chars().count() > MAX_NAME_CHARS {
         Err(TokenError::Name)

@@ -20,6 +20,32 @@ async fn a_word_with_a_carriage_return_is_refused_and_not_repeated() {
     assert_eq!(database.scalar::<i64>("select count(*) from postrider.webhook_endpoints").await, 0);
 }
 
+#[tokio::test]
+async fn a_new_name_with_white_space_around_it_is_refused_and_a_stored_one_can_be_removed() {
+    let database = support::granted_database().await;
+    let call = async |words: &[&str]| run(&[words, &["--database-url", &database.url()]].concat()).await;
+    let stored = "insert into postrider.webhook_endpoints (id, owner, url, event_types)
+                  values (gen_random_uuid(), E'acme\\r', 'https://hooks.example/', '{*}') returning id::text";
+    let id: String = database.scalar(stored).await;
+
+    let url = "--url=https://hooks.example/in";
+    for words in [
+        &["webhooks", "add", "--customer", "acme ", url][..],
+        &["webhooks", "set", &id, "--customer", "\u{feff}acme"],
+        &["clients", "add", " shop", url],
+        &["streams", "add", "--name", "wiki ", "--audience", "wiki", url],
+        &["streams", "add", "--name", "wiki", "--audience", "wiki\u{a0}", url],
+        &["scim", "add", "--name", "app\t", "--authorization", "file:app", url],
+        &["tokens", "add", "portal", "--customer", "acme "],
+    ] {
+        call(words).await.failed(2, &["white space"]);
+    }
+
+    call(&["webhooks", "set", &id, "--description", "billing"]).await.ok();
+    call(&["webhooks", "remove", &id]).await.ok();
+    assert_eq!(database.scalar::<i64>("select count(*) from postrider.webhook_endpoints").await, 0);
+}
+
 /// The report of `doctor` without a database.
 async fn doctor(flags: &[&str]) -> String {
     let done = run(&[&["doctor", "--database-url=postgresql:///app?host=/nowhere"], flags].concat()).await;
