@@ -30,8 +30,8 @@ enum PemSectionError {
 /// Windows exports chains in other formats, which begin like a certificate or even have its label in PEM.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "the file has something other than a certificate, such as PKCS#7 (.p7b) or PKCS#12 (.pfx): export the roots as PEM, \
-     or convert the file with `openssl pkcs7 -print_certs` or `openssl pkcs12 -nokeys`"
+    "the file has something other than a certificate, such as PKCS#7 (.p7b) or PKCS#12 (.pfx): export the roots as \
+     PEM, or convert the file with `openssl pkcs7 -print_certs` or `openssl pkcs12 -nokeys`"
 )]
 struct NoCertificateError;
 

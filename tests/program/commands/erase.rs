@@ -122,10 +122,8 @@ async fn confirming_an_erase_applies_only_to_the_account_shown() {
     site.sql(ADA).await;
     let (question, terminal) = site.prompt("erase --address ada@rcpt.example").await;
     assert!(question.contains(FOUND) && question.contains("cannot be undone"), "{question}");
-    site.sql(
-        "select postrider.put_account('42', 'ada', null); select postrider.put_account('43', 'bob', 'ada@rcpt.example')",
-    )
-    .await;
+    site.sql("select postrider.put_account('42', 'ada', null), postrider.put_account('43', 'bob', 'ada@rcpt.example')")
+        .await;
     let (has_succeeded, shown) = answer(terminal, "y").await;
     assert!(!has_succeeded && shown.contains("nothing was erased"), "{shown}");
 

@@ -92,8 +92,8 @@ fn parse(command: Command, argv: Vec<OsString>) -> Result<Result<ParsedArguments
     }
 }
 
-/// A script or a CSV file from Windows leaves a carriage return in a word, which then matches nothing. A text of several
-/// lines may have them. The error repeats no word, because it may be a secret.
+/// A script or a CSV file from Windows leaves a carriage return in a word, which then matches nothing. A text of
+/// several lines may have them. The error repeats no word, because it may be a secret.
 fn refuse_carriage_return(argv: &[OsString]) -> Result<(), Failure> {
     let mut words = argv.iter().map(|word| word.as_encoded_bytes());
     let Some(position) = words.position(|word| word.contains(&b'\r') && !word.contains(&b'\n')) else { return Ok(()) };

@@ -1,8 +1,8 @@
 -- The time, and whether the database takes the host's writes.
 --
 -- Postrider's sessions override default_transaction_read_only, and they outlast a change of it. So this finds the value
--- that a new session would get. A role's own `on` does not count, because an operator's role may have it. Its `off`
--- does, because the host may write in that way too.
+-- that a new session would get. A role's own `on` does not count, because an operator's role may have it. A role's
+-- `off` counts, because the host may write in that way too.
 select t.now,
        pg_catalog.date_trunc('minute', t.now - interval '24 hours'),
        pg_catalog.pg_is_in_recovery(),
