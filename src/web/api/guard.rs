@@ -85,7 +85,9 @@ async fn handle_unauthenticated(
     next: Next,
     lookup: TokenLookup,
 ) -> Result<Response, ApiError> {
-    if !tokens::any_exists(&api.config.connections.pool).await? {
+    // The holder of the last token learns that it was revoked. A 404 would say that the receiver is gone.
+    let needs_verdict_on_token = !matches!(lookup, TokenLookup::Malformed) && request.uri().path() != OPENAPI_PATH;
+    if !needs_verdict_on_token && !tokens::any_exists(&api.config.connections.pool).await? {
         let why = "the API is off, because no token exists; create one with `postrider tokens add NAME`";
         return Err(ApiError::new(StatusCode::NOT_FOUND, why));
     }

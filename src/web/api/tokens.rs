@@ -410,6 +410,8 @@ pub(super) enum TokenLookup {
     Valid(Token),
     Expired,
     Unknown,
+    /// The text is missing, or does not have the form of a token.
+    Malformed,
 }
 
 pub(super) async fn find(pool: &PgPool, text: &str) -> Result<TokenLookup, sqlx::Error> {
@@ -417,7 +419,7 @@ pub(super) async fn find(pool: &PgPool, text: &str) -> Result<TokenLookup, sqlx:
         .strip_prefix(PREFIX)
         .map(|rest| rest.strip_prefix(EXPIRING_MARKER).or(rest.strip_prefix(SEND_ONLY_MARKER)).unwrap_or(rest));
     if random.is_none_or(|random| random.len() != 2 * RANDOM_BYTES) {
-        return Ok(TokenLookup::Unknown);
+        return Ok(TokenLookup::Malformed);
     }
     let find =
         sqlx::query_as(concat!("select ", token_columns_sql!(), " from postrider.api_tokens t where t.digest = $1"));

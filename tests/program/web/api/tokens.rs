@@ -148,6 +148,11 @@ async fn revoking_a_token_revokes_those_that_it_has_added_and_no_others() {
     }
     assert_eq!([status(&by_hand).await, status(&sessions[3]).await], [200, 200]);
     site.run(&["tokens", "revoke", "portal"]).await.failed(3, &["no token has this name"]);
+
+    for name in ["acme", "portal-2"] {
+        site.run(&["tokens", "revoke", name]).await.ok();
+    }
+    assert_eq!([status(&sessions[3]).await, status("").await], [401, 404], "no token is left");
 }
 
 #[tokio::test]
