@@ -158,7 +158,7 @@ async fn check_url_is_kept(
     }
     Err(ReceiverError::refused_with_hint(
         "a client with this id has another URL, and would get no more logouts there",
-        "choose another id, or change that client: `postrider clients set`, PATCH in the API, `receivers::change` in Rust",
+        "choose another id, or change that client; `postrider clients set --help` says how",
     ))
 }
 
