@@ -33,3 +33,21 @@ comment on column postrider.channels.old_mail_before is
 
 alter table postrider.deliveries add column recorded_on bigint;
 comment on column postrider.deliveries.recorded_on is 'For urgent mail, the value of this_database() at recording.';
+
+-- A replica whose role was granted each table by name must still start after the upgrade.
+do $$
+declare
+    held record;
+begin
+    for held in
+        select a.privilege_type,
+               case a.grantee when 0 then 'public' else pg_catalog.quote_ident(pg_catalog.pg_get_userbyid(a.grantee)) end as role
+          from pg_catalog.pg_class c, pg_catalog.aclexplode(c.relacl) a
+         where c.oid = 'postrider.channels'::pg_catalog.regclass and a.grantee <> c.relowner
+           and a.privilege_type in ('SELECT', 'INSERT', 'UPDATE', 'DELETE')
+    loop
+        execute pg_catalog.format('grant %s on postrider.database_marks, postrider.database_addresses to %s',
+                                  held.privilege_type, held.role);
+    end loop;
+end
+$$;
