@@ -102,11 +102,13 @@ pub(crate) const QUEUE_FUNCTIONS: &[SqlFunction] = sql_functions! {
         "key_of_mail",
         "lane_state",
         "mail_owner",
+        "mail_recipient",
         "make_delivery",
         "new_id",
         "periods",
         "sends_current_state",
         "this_database",
+        "urgent_mail_origin",
         "wake_channel",
         "without_content",
     ]

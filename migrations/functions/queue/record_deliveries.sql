@@ -42,7 +42,7 @@ begin
                 recorded_on)
         values (one.id, event, one.channel, one.owner, one.subject, one.destination, coalesce(one.payload, 'null'),
                 clock_timestamp(), expires, one.metadata, one.traceparent,
-                case when one.channel = 'email' then postrider.this_database() end);
+                postrider.urgent_mail_origin(one.channel));
         return array[one.id];
     end if;
 
@@ -107,7 +107,7 @@ begin
                         ages_from[w.ordinality]),
                due.at, greatest(due.at, (clock_timestamp() at time zone 'UTC' + w.delay) at time zone 'UTC'),
                (utc_now + w.max_age) at time zone 'UTC', w.metadata, w.traceparent,
-               case when w.channel = 'email' then postrider.this_database() end
+               postrider.urgent_mail_origin(w.channel)
           from unnest(wanted) with ordinality w
          cross join lateral (select greatest((utc_now + w.delay) at time zone 'UTC', held[w.ordinality])) as due (at)
             on conflict do nothing;

@@ -27,7 +27,7 @@ begin
                (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent,
                 recorded_on)
         values (new_id, coalesce(event, new_id), of_channel, of_owner, of_subject, to_destination, new_payload, clock_timestamp(), expires,
-                new_metadata, trace, case when of_channel = 'email' then postrider.this_database() end)
+                new_metadata, trace, postrider.urgent_mail_origin(of_channel))
      returning case when (select c.watched_until > statement_timestamp() + interval '1 second'
                             from postrider.channels c where c.name = of_channel) is not true
                     then postrider.wake_channel(of_channel) end into woken;
@@ -38,7 +38,7 @@ begin
                    (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent,
                     dedup_key, dedup_after, recorded_on)
             values (new_id, coalesce(event, new_id), of_channel, of_owner, of_subject, to_destination, new_payload, clock_timestamp(), expires,
-                    new_metadata, trace, replaced_key, token, case when of_channel = 'email' then postrider.this_database() end)
+                    new_metadata, trace, replaced_key, token, postrider.urgent_mail_origin(of_channel))
                 on conflict do nothing
          returning case when (select c.watched_until > statement_timestamp() + interval '1 second'
                                 from postrider.channels c where c.name = of_channel) is not true

@@ -66,8 +66,9 @@ pub(crate) const HELD: Rule = Rule {
     title: "Held",
     why: "Their receiver or their channel is held. A retry does not end the hold, so they wait until it ends.",
     condition: "(exists (select from postrider.delivery_holds h where h.channel = d.channel and h.owner = d.owner)
-                 or d.channel in ('email', 'announcement') and pg_catalog.lower(d.payload #>> '{message,address}') in (
-                    select pg_catalog.lower(h.address) from postrider.delivery_holds h where h.channel = d.channel)
+                 or d.channel in (select h.channel from postrider.delivery_holds h where h.address is not null)
+                    and (postrider.mail_recipient(payload => d.payload) in (
+                         select pg_catalog.lower(h.address) from postrider.delivery_holds h where h.channel = d.channel)) is true
                  or d.channel in (select c.name from postrider.channels c where c.held_since is not null))",
     check: None,
 };

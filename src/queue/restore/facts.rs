@@ -1,4 +1,4 @@
-//! Reads the facts by which [`verdict`](super::verdict) recognises a copy. [`marks`](super::marks) writes them.
+//! Reads the facts that [`verdict`](super::verdict) needs to recognise a copy. [`marks`](super::marks) writes them.
 
 use chrono::{DateTime, Utc};
 use serde::Deserialize;
@@ -37,7 +37,7 @@ pub(super) struct Mark {
     pub(super) is_rewritten: bool,
 }
 
-/// What the database knows of the addresses in a sender's URL, and of the senders before it.
+/// The stored facts about the addresses in a sender's URL, and about the senders before it.
 #[derive(Debug, Clone, Copy, sqlx::FromRow)]
 pub(super) struct AddressFacts {
     /// One of the addresses is stored. A list of hosts may change, as long as one host stays.

@@ -1,4 +1,4 @@
-//! Writes the facts by which a copy of this database will be recognised.
+//! Writes the facts that will give a copy of this database away.
 //!
 //! The mark is rewritten only if it is out of date. A blue/green deployment follows the original by logical
 //! replication, where a changed row looks like that of a dump.

@@ -72,7 +72,7 @@ impl RestoreWatch {
         connection: &mut PgConnection,
         process: CheckingProcess<'_>,
     ) -> Result<(), sqlx::Error> {
-        // A check that fails starts the count over, because the other replicas may not have reached the database either.
+        // A failed check starts the count over, because the other replicas may have lost the database too.
         let silence = self.silence.locked().take();
         let mut facts = DatabaseFacts::read(connection, process.addresses).await?;
         if !facts.is_loaded {

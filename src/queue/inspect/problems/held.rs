@@ -49,7 +49,7 @@ pub(super) async fn read_hold_problems(connection: &mut PgConnection) -> Result<
                     select from postrider.deliveries d
                      where h.address is not null and c.held_since is null
                        and d.channel = h.channel and d.status = 'pending' and d.last_error = 'address_held' and d.owner <> h.owner
-                       and pg_catalog.lower(d.payload #>> '{message,address}') = pg_catalog.lower(h.address)
+                       and postrider.mail_recipient(payload => d.payload) = pg_catalog.lower(h.address)
                      limit $2) w),
                 h.held_since, case when h.is_probed and c.held_since is null then l.turn_at end
            from (values (false), (true)) as wanted (is_of_customer)
