@@ -42,6 +42,6 @@ fn an_address_has_what_chooses_the_database_and_no_login() {
         ("postgresql:///shop?host=/cloudsql/mill:eu:clone&user=app", "/cloudsql/mill:eu:clone:5432/shop"),
         ("postgresql:///shop?host=/tmp/postrider-67e5504410b1426f9247bb680e5fe0c8&user=app", "postrider-:5432/shop"),
     ] {
-        assert_eq!(name_address(&url.parse().unwrap()), expected);
+        assert_eq!(url.parse().ok().as_ref().map(name_address).as_deref(), Some(expected));
     }
 }

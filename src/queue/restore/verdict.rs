@@ -151,7 +151,8 @@ mod tests {
     const COMMAND: Change = |facts| facts.address = None;
 
     fn address(facts: &mut DatabaseFacts) -> &mut AddressFacts {
-        facts.address.as_mut().unwrap()
+        let Some(address) = &mut facts.address else { unreachable!("a command has no address") };
+        address
     }
 
     /// The verdict and the number of checks before it. `later` happens after the first check.
@@ -229,7 +230,7 @@ mod tests {
             change(&mut facts);
             match judge(&facts, None) {
                 Verdict::Copy(old_mail) | Verdict::Undecided(old_mail, _) => old_mail,
-                other => panic!("{other:?}"),
+                other => unreachable!("{other:?}"),
             }
         };
 
