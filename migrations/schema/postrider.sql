@@ -95,6 +95,8 @@ CREATE TABLE postrider.channels (
     marked_by       xid8,
     -- When a restore was noticed, until an operator releases it. A hold that began at this time is that of the restore.
     restored_at     timestamptz,
+    -- While a restore is held: mail from another server or database came with the copy if it was recorded before this.
+    old_mail_before timestamptz,
     PRIMARY KEY (name)
 );
 
@@ -114,6 +116,26 @@ CREATE TABLE postrider.compatibility (
     last_settings      jsonb NOT NULL DEFAULT '{}'::jsonb,
     PRIMARY KEY (only_row),
     CHECK (only_row)
+);
+
+-- The addresses at which senders have used this database in the last week. A snapshot has another one.
+CREATE TABLE postrider.database_addresses (
+    address text NOT NULL,
+    -- Renewed each hour, and when a replica shuts down.
+    used_at timestamptz NOT NULL,
+    PRIMARY KEY (address)
+);
+
+-- One row, which says where senders have used this data. A dump that is loaded here adds a second one.
+CREATE TABLE postrider.database_marks (
+    id         uuid NOT NULL DEFAULT gen_random_uuid(),
+    -- The OIDs of the database and of its table of deliveries.
+    oids       bigint[] NOT NULL,
+    -- The system identifier of the server, if the sender may read it.
+    server     bigint,
+    -- The xmin of this row. A copy of the files keeps that. A dump and pg_repack do not.
+    written_by xid,
+    PRIMARY KEY (id)
 );
 
 -- One message to one destination. "IS TRUE" in the condition of an index keeps other statements from choosing it. A
@@ -192,6 +214,8 @@ CREATE TABLE postrider.deliveries (
     provider_message_id text,
     -- The OID of this table at recording. If the table has another OID now, the delivery came with a dump.
     recorded_in         oid DEFAULT 'postrider.deliveries'::regclass,
+    -- For urgent mail, the value of this_database() at recording.
+    recorded_on         bigint,
     PRIMARY KEY (id)
 ) WITH (autovacuum_vacuum_scale_factor=0.02, autovacuum_vacuum_threshold=5000, autovacuum_vacuum_cost_delay=1, fillfactor=50, autovacuum_vacuum_cost_limit=10000);
 
@@ -275,14 +299,10 @@ CREATE CONSTRAINT TRIGGER deliveries_detach_failure AFTER UPDATE OF status ON po
     FOR EACH ROW WHEN (new.status = 'failed' AND new.ordering_key IS NOT NULL AND (new.channel = ANY ('{scim,ssf_push}'::text[])))
     EXECUTE FUNCTION postrider.detach_failure();
 
--- Erases the content of a mail or a simple message at its success. Erases sealed content, or schedules that, however
--- the delivery ends.
+-- Erases the content of a mail or a simple message at its success. After another end, schedules that for the message's
+-- own maximum age.
 CREATE TRIGGER deliveries_erase_sealed_body AFTER UPDATE OF status ON postrider.deliveries
-    FOR EACH ROW WHEN (new.status <> 'pending' AND ((new.channel = ANY ('{announcement,email}'::text[])) OR new.owner = 'provider' AND new.payload ? 'postrider_simple') AND (new.payload -> 'message') ?|
-        CASE
-            WHEN new.status = 'succeeded' THEN '{body,clear,fields,mime,notice,sealed,subject}'::text[]
-            ELSE '{sealed}'::text[]
-        END)
+    FOR EACH ROW WHEN (new.status <> 'pending' AND ((new.channel = ANY ('{announcement,email}'::text[])) OR new.owner = 'provider' AND new.payload ? 'postrider_simple') AND (new.status = 'succeeded' OR new.expires_at IS NOT NULL) AND (new.payload -> 'message') ?| '{body,clear,fields,mime,notice,sealed,subject}'::text[])
     EXECUTE FUNCTION postrider.erase_sealed_body();
 
 CREATE CONSTRAINT TRIGGER deliveries_error_is_a_kind AFTER UPDATE OF last_error ON postrider.deliveries
@@ -320,6 +340,9 @@ CREATE TABLE postrider.delivery_holds (
     paused_since timestamptz,
     -- The author of the hold that began at paused_since.
     paused_by    text,
+    -- Set if the hold also covers the mail of other owners to this address. The owner is derived from it. After an
+    -- erasure, it is the word erased.
+    address      text,
     PRIMARY KEY (channel, owner)
 );
 
@@ -435,7 +458,7 @@ CREATE TABLE postrider.delivery_wakes (
     PRIMARY KEY (channel, due_at, id)
 );
 
--- Failed deliveries that keep a sealed body for a retry, and when cleanup erases it.
+-- Failed and cancelled messages with a maximum age of their own, and when cleanup erases their content.
 CREATE TABLE postrider.erasures (
     due_at   timestamptz NOT NULL,
     delivery uuid NOT NULL,
@@ -608,43 +631,50 @@ CREATE TABLE postrider.replicas (
     pid        bigint,
     -- Each actor at seen_at. Empty before the actors start, and null if its release does not report them.
     actors     jsonb,
+    -- The addresses of the database in its URL. Null if its release does not report them.
+    addresses  text[],
     PRIMARY KEY (id)
 );
 
 -- The URLs at which the host's customers receive events. An endpoint is the owner of its deliveries.
 CREATE TABLE postrider.webhook_endpoints (
-    id                uuid NOT NULL,
+    id                 uuid NOT NULL,
     -- The customer or tenant, by the host's own name.
-    owner             text NOT NULL,
-    url               text NOT NULL,
+    owner              text NOT NULL,
+    url                text NOT NULL,
     -- Such as invoice.paid; invoice.* for all that begin so; * for all.
-    event_types       text[] NOT NULL,
-    description       text NOT NULL DEFAULT '',
+    event_types        text[] NOT NULL,
+    description        text NOT NULL DEFAULT '',
     -- The endpoint gets its messages one at a time, in commit order.
-    is_ordered        boolean NOT NULL DEFAULT false,
+    is_ordered         boolean NOT NULL DEFAULT false,
     -- The endpoint's secret is derived from it and a key that is not in the database.
-    generation        integer NOT NULL DEFAULT 1,
+    generation         integer NOT NULL DEFAULT 1,
     -- When the generation was raised. For a day, messages also have a signature of the one before.
-    rotated_at        timestamptz,
+    rotated_at         timestamptz,
     -- The first attempt that failed since the last one that succeeded. An endpoint that fails for days is held.
-    failing_since     timestamptz,
-    created_at        timestamptz NOT NULL DEFAULT statement_timestamp(),
+    failing_since      timestamptz,
+    created_at         timestamptz NOT NULL DEFAULT statement_timestamp(),
     -- The last URL that a customer's token set. From then on, only a current URL that differs from it may be in a
     -- private network.
-    customer_url      text,
+    customer_url       text,
     -- The rotations before rotated_at. Each one within the last day keeps one more generation of the secret in use.
-    earlier_rotations timestamptz[] NOT NULL DEFAULT '{}'::timestamp with time zone[],
+    earlier_rotations  timestamptz[] NOT NULL DEFAULT '{}'::timestamp with time zone[],
     -- The names of the endpoint's own headers, for lists.
-    header_names      text[] NOT NULL DEFAULT '{}'::text[],
+    header_names       text[] NOT NULL DEFAULT '{}'::text[],
     -- Headers by origin and secrets by generation, encrypted under the webhook key. Each opens only for this endpoint
     -- and label.
-    sealed            jsonb NOT NULL DEFAULT '{}'::jsonb,
+    sealed             jsonb NOT NULL DEFAULT '{}'::jsonb,
     -- The SHA-256 of its earlier URLs. Only a delivery with one of them follows to the current URL.
-    former_urls       bytea[],
+    former_urls        bytea[],
     -- URLs that it gave up before this time are unknown.
-    former_urls_since timestamptz NOT NULL DEFAULT now(),
+    former_urls_since  timestamptz NOT NULL DEFAULT now(),
     -- Those of former_urls that a change has redirected. An attempt sends its customer's deliveries to the current URL.
-    redirected_urls   bytea[],
+    redirected_urls    bytea[],
+    -- The event types, sorted and distinct, when the endpoint was last checked for twins. Null if it never was.
+    sorted_event_types text[],
+    -- The last generation of each former customer. Its secret signs only the messages that were recorded for that
+    -- customer.
+    former_generations jsonb NOT NULL DEFAULT '{}'::jsonb,
     PRIMARY KEY (id),
     CHECK (cardinality(event_types) >= 1 AND cardinality(event_types) <= 100),
     CHECK (generation > 0),
@@ -653,6 +683,10 @@ CREATE TABLE postrider.webhook_endpoints (
 );
 
 CREATE INDEX webhook_endpoints_by_owner ON postrider.webhook_endpoints (owner, id);
+
+-- Refuses a second endpoint of a customer with the same URL and event types.
+CREATE UNIQUE INDEX webhook_endpoints_without_twins ON postrider.webhook_endpoints (owner, hashtextextended(url, 0::bigint), hash_array_extended(sorted_event_types, 0::bigint))
+    WHERE sorted_event_types @> event_types AND sorted_event_types <@ event_types;
 
 CREATE TRIGGER webhook_endpoints_check_hold AFTER INSERT OR UPDATE OF owner ON postrider.webhook_endpoints
     FOR EACH ROW

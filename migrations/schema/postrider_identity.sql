@@ -326,6 +326,8 @@ CREATE TABLE postrider_identity.scim_creations (
     sent_at        timestamptz NOT NULL,
     -- Whether an attempt has since found that the host has disabled or removed the subject.
     keeps_access   boolean NOT NULL DEFAULT false,
+    -- When the first POST without an answer was sent. A resource that is older is not its result.
+    first_sent_at  timestamptz NOT NULL DEFAULT now(),
     PRIMARY KEY (destination_id, subject),
     FOREIGN KEY (destination_id) REFERENCES postrider_identity.scim_destinations(id) ON DELETE CASCADE
 );

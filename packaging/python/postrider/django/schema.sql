@@ -1637,6 +1637,96 @@ end
 $$;
 $text$),
 
+(0, 'postrider.queue_migrations', true, -68, $text$without 0 11$text$,
+'09459a6706c4a575820c0d9460975918bc62afcdfe46ebc1b384b5dc09c9473a1bd079b859d33512b2dd1bafcea49fa0',
+'{}'::text[],
+$text$update postrider.compatibility set oldest_migration = 67;
+$text$),
+
+(0, 'postrider.queue_migrations', true, -69, $text$one rule of erasure$text$,
+'4c75c279a2c25f0352b68706a8e62447bfea05d96e37998a14a5135b6d43b5e77f124c94fc456b601b87f6f2195244cd',
+'{postrider.deliveries,postrider.deliveries}'::text[],
+$text$drop trigger deliveries_erase_sealed_body on postrider.deliveries;
+create trigger deliveries_erase_sealed_body
+    after update of status on postrider.deliveries
+    for each row when (new.status <> 'pending'
+                       and (new.channel = any ('{announcement,email}')
+                            or (new.owner = 'provider' and new.payload ? 'postrider_simple'))
+                       and (new.status = 'succeeded' or new.expires_at is not null)
+                       and new.payload -> 'message' ?| '{body,clear,fields,mime,notice,sealed,subject}'::text[])
+    execute function postrider.erase_sealed_body();
+$text$),
+
+(0, 'postrider.queue_migrations', true, -70, $text$holds of addresses$text$,
+'11f047ee8fc162077aa4643a83edc23cbeed16a0a89eb666504389ee621b76361d14df084b59ac935a875fecad06d231',
+'{postrider.delivery_holds}'::text[],
+$text$alter table postrider.delivery_holds add column address text;
+comment on column postrider.delivery_holds.address is 'Set if the hold also covers the mail of other owners to this address. The owner is derived from it. After an erasure, it is the word erased.';
+$text$),
+
+(0, 'postrider.queue_migrations', true, -71, $text$twins and former customers$text$,
+'4d96355a803a8f60f1371842c60bbbea971312b8ffab47443f45ee913583daf2f3923c48c488852bb2402ab65c5485e9',
+'{postrider.webhook_endpoints,postrider.webhook_endpoints}'::text[],
+$text$alter table postrider.webhook_endpoints
+    add column sorted_event_types text[],
+    add column former_generations jsonb not null default '{}';
+comment on column postrider.webhook_endpoints.sorted_event_types is
+    'The event types, sorted and distinct, when the endpoint was last checked for twins. Null if it never was.';
+comment on column postrider.webhook_endpoints.former_generations is
+    'The last generation of each former customer. Its secret signs only the messages that were recorded for that customer.';
+create unique index webhook_endpoints_without_twins on postrider.webhook_endpoints (
+    owner, pg_catalog.hashtextextended(url, 0), pg_catalog.hash_array_extended(sorted_event_types, 0))
+    where sorted_event_types @> event_types and sorted_event_types <@ event_types;
+$text$),
+
+(0, 'postrider.queue_migrations', true, -72, $text$copies$text$,
+'75a1b891bd7114c6d6a604caab357f713ebddb8f0391d172cf6dfd6119916a11d17ec09e82bee79f69f895ba528cf0be',
+'{postrider.replicas,postrider.channels,postrider.deliveries}'::text[],
+$text$create table postrider.database_marks (
+    id         uuid primary key default gen_random_uuid(),
+    oids       bigint[] not null,
+    server     bigint,
+    written_by xid
+);
+comment on table postrider.database_marks is
+    'One row, which says where senders have used this data. A dump that is loaded here adds a second one.';
+comment on column postrider.database_marks.oids is 'The OIDs of the database and of its table of deliveries.';
+comment on column postrider.database_marks.server is 'The system identifier of the server, if the sender may read it.';
+comment on column postrider.database_marks.written_by is
+    'The xmin of this row. A copy of the files keeps that. A dump and pg_repack do not.';
+create table postrider.database_addresses (
+    address text primary key,
+    used_at timestamptz not null
+);
+comment on table postrider.database_addresses is
+    'The addresses at which senders have used this database in the last week. A snapshot has another one.';
+comment on column postrider.database_addresses.used_at is 'Renewed each hour, and when a replica shuts down.';
+alter table postrider.replicas add column addresses text[];
+comment on column postrider.replicas.addresses is
+    'The addresses of the database in its URL. Null if its release does not report them.';
+alter table postrider.channels add column old_mail_before timestamptz;
+comment on column postrider.channels.old_mail_before is
+    'While a restore is held: mail from another server or database came with the copy if it was recorded before this.';
+alter table postrider.deliveries add column recorded_on bigint;
+comment on column postrider.deliveries.recorded_on is 'For urgent mail, the value of this_database() at recording.';
+do $$
+declare
+    held record;
+begin
+    for held in
+        select a.privilege_type,
+               case a.grantee when 0 then 'public' else pg_catalog.quote_ident(pg_catalog.pg_get_userbyid(a.grantee)) end as role
+          from pg_catalog.pg_class c, pg_catalog.aclexplode(c.relacl) a
+         where c.oid = 'postrider.channels'::pg_catalog.regclass and a.grantee <> c.relowner
+           and a.privilege_type in ('SELECT', 'INSERT', 'UPDATE', 'DELETE')
+    loop
+        execute pg_catalog.format('grant %s on postrider.database_marks, postrider.database_addresses to %s',
+                                  held.privilege_type, held.role);
+    end loop;
+end
+$$;
+$text$),
+
 (1, 'postrider.identity_migrations', true, 1, $text$reference domain$text$,
 '5796cbcf235ba9594990953f850dfad4f72c58df25abf8cbf9eb7e83d09b8381b6ad8c3a2422d5d3ed27ab5ffa4c662d',
 '{postrider_identity.accounts,postrider_identity.oidc_clients,postrider_identity.sessions,postrider_identity.sessions,postrider_identity.oidc_clients,postrider_identity.oidc_authorization_codes,postrider_identity.oidc_authorization_codes,postrider_identity.sessions}'::text[],
@@ -2479,6 +2569,45 @@ begin
     end loop;
 end
 $$;
+$text$),
+
+(1, 'postrider.identity_migrations', true, -23, $text$scim first creation$text$,
+'033081a0aa504ff0b2d19b3455b2ab0d0b59f57cbc29b2774d93e2935d0a6e92a6d2d5636c54cc66125383cf681a8527',
+'{postrider_identity.scim_creations}'::text[],
+$text$alter table postrider_identity.scim_creations add column first_sent_at timestamptz not null default now();
+comment on column postrider_identity.scim_creations.first_sent_at is
+    'When the first POST without an answer was sent. A resource that is older is not its result.';
+$text$),
+
+(1, 'postrider.identity_migrations', true, -24, $text$scim unnoted creations$text$,
+'3e2fd8f0ec3d9ae4d4b03636215f8193266378938549ea5a5977010f80f03a78e508b523e28734d4d2860c16f320db9c',
+'{}'::text[],
+$text$update postrider_identity.scim_creations set first_sent_at = sent_at where first_sent_at > sent_at;
+do $$
+declare
+    noted_since timestamptz := now();
+begin
+    -- Migration 20 came with the release that notes each POST. Only `migrate` keeps this list.
+    if to_regclass('postrider.identity_migrations') is not null then
+        noted_since := (select m.installed_on from postrider.identity_migrations m where abs(m.version) = 20);
+    end if;
+
+    insert into postrider_identity.scim_creations (destination_id, subject, sent_at, first_sent_at)
+    select s.id, u.subject, now(), min(u.created_at)
+      from (select d.owner, d.created_at,
+                   case when d.subject ~ '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$' then d.subject::uuid end as subject
+              from postrider.deliveries d
+             where d.channel = 'scim' and d.status in ('pending', 'failed')
+               and d.created_at < noted_since
+               and exists (select from unnest(d.history) as h (entry)
+                            where split_part(h.entry, ' ', 6) ~ '^(timeout|protocol|5[0-9][0-9])$')) u
+      join postrider_identity.scim_destinations s on s.id::text = u.owner
+     where u.subject is not null
+       and not exists (select from postrider_identity.scim_links l where l.destination_id = s.id and l.subject = u.subject)
+     group by s.id, u.subject
+        on conflict (destination_id, subject) do nothing;
+end
+$$;
 $text$)
                ) as m (part, list, is_added, version, description, checksum, locks, text)
          order by m.part, abs(m.version)
@@ -2509,7 +2638,7 @@ $text$)
     end loop;
 
     if newer is not null then
-        if missing <> '[]' or (select c.oldest_migration from postrider.compatibility c) > 67 then
+        if missing <> '[]' or (select c.oldest_migration from postrider.compatibility c) > 72 then
             raise exception 'postrider: a newer release has migrated the database (%): use that release', newer;
         end if;
     end if;
@@ -2530,12 +2659,12 @@ declare
                 select case c.relkind when 'c' then 'type' else 'table' end,
                        pg_catalog.format('%I.%I', n.nspname, c.relname), c.relowner
                   from pg_catalog.pg_class c
-                 where c.relnamespace = n.oid and pg_catalog.format('%s.%s', n.nspname, c.relname) = any ('{postrider.events,postrider.deliveries,postrider.delivery_orderings,postrider.delivery_releases,postrider.compatibility,postrider.delivery_holds,postrider.delivery_lanes,postrider.channels,postrider.webhook_endpoints,postrider.owner_rates,postrider.channel_activity,postrider.replicas,postrider.erasures,postrider.api_tokens,postrider.api_requests,postrider.new_delivery,postrider.bodies,postrider.postponed_cancels,postrider.relay_budgets,postrider.operator_plans,postrider.delivery_wakes,postrider_identity.accounts,postrider_identity.sessions,postrider_identity.oidc_clients,postrider_identity.oidc_authorization_codes,postrider_identity.oidc_session_clients,postrider_identity.email_addresses,postrider_identity.recoveries,postrider_identity.announcements,postrider_identity.notifications,postrider_identity.notification_addressees,postrider_identity.email_preferences,postrider_identity.event_streams,postrider_identity.groups,postrider_identity.group_members,postrider_identity.scim_destinations,postrider_identity.scim_links,postrider_identity.scim_creations,postrider_identity.scim_assignments,postrider_identity.scim_seen_members,postrider.queue_migrations,postrider.identity_migrations}')
+                 where c.relnamespace = n.oid and pg_catalog.format('%s.%s', n.nspname, c.relname) = any ('{postrider.events,postrider.deliveries,postrider.delivery_orderings,postrider.delivery_releases,postrider.compatibility,postrider.delivery_holds,postrider.delivery_lanes,postrider.channels,postrider.webhook_endpoints,postrider.owner_rates,postrider.channel_activity,postrider.replicas,postrider.erasures,postrider.api_tokens,postrider.api_requests,postrider.new_delivery,postrider.bodies,postrider.postponed_cancels,postrider.relay_budgets,postrider.operator_plans,postrider.delivery_wakes,postrider.database_marks,postrider.database_addresses,postrider_identity.accounts,postrider_identity.sessions,postrider_identity.oidc_clients,postrider_identity.oidc_authorization_codes,postrider_identity.oidc_session_clients,postrider_identity.email_addresses,postrider_identity.recoveries,postrider_identity.announcements,postrider_identity.notifications,postrider_identity.notification_addressees,postrider_identity.email_preferences,postrider_identity.event_streams,postrider_identity.groups,postrider_identity.group_members,postrider_identity.scim_destinations,postrider_identity.scim_links,postrider_identity.scim_creations,postrider_identity.scim_assignments,postrider_identity.scim_seen_members,postrider.queue_migrations,postrider.identity_migrations}')
                  union all
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
                   from pg_catalog.pg_proc p
-                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,detach_failure,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,enqueue_replacing_within,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_age_start,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,record_one,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,set_subject,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,call_with_json,call_with_texts,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,log_out_client_in_full,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,record_webhooks,send_mail,send_mail_in_full,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,has_content,index_key,key_of_mail,lane_state,mail_owner,make_delivery,new_id,periods,sends_current_state,wake_channel,without_content,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,scim_destinations_of,send_email,set_announcements,tell_streams,wants_announcements}')) as o (kind, name, holder)
+                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,detach_failure,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,enqueue_replacing_within,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_age_start,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,record_one,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,set_subject,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,call_with_json,call_with_texts,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,log_out_client_in_full,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,record_webhooks,send_mail,send_mail_in_full,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,has_content,index_key,key_of_mail,lane_state,mail_owner,mail_recipient,make_delivery,new_id,periods,sends_current_state,this_database,urgent_mail_origin,wake_channel,without_content,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,scim_destinations_of,send_email,set_announcements,tell_streams,wants_announcements}')) as o (kind, name, holder)
  where d.oid = pg_catalog.to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
    -- A role without the owner's privileges cannot have migrated, so it got its objects on purpose.
    and o.holder <> d.relowner and pg_catalog.pg_has_role(o.holder, d.relowner, 'usage')
@@ -2564,12 +2693,12 @@ declare
                 select case c.relkind when 'c' then 'type' else 'table' end,
                        pg_catalog.format('%I.%I', n.nspname, c.relname), c.relowner
                   from pg_catalog.pg_class c
-                 where c.relnamespace = n.oid and pg_catalog.format('%s.%s', n.nspname, c.relname) = any ('{postrider.events,postrider.deliveries,postrider.delivery_orderings,postrider.delivery_releases,postrider.compatibility,postrider.delivery_holds,postrider.delivery_lanes,postrider.channels,postrider.webhook_endpoints,postrider.owner_rates,postrider.channel_activity,postrider.replicas,postrider.erasures,postrider.api_tokens,postrider.api_requests,postrider.new_delivery,postrider.bodies,postrider.postponed_cancels,postrider.relay_budgets,postrider.operator_plans,postrider.delivery_wakes,postrider_identity.accounts,postrider_identity.sessions,postrider_identity.oidc_clients,postrider_identity.oidc_authorization_codes,postrider_identity.oidc_session_clients,postrider_identity.email_addresses,postrider_identity.recoveries,postrider_identity.announcements,postrider_identity.notifications,postrider_identity.notification_addressees,postrider_identity.email_preferences,postrider_identity.event_streams,postrider_identity.groups,postrider_identity.group_members,postrider_identity.scim_destinations,postrider_identity.scim_links,postrider_identity.scim_creations,postrider_identity.scim_assignments,postrider_identity.scim_seen_members,postrider.queue_migrations,postrider.identity_migrations}')
+                 where c.relnamespace = n.oid and pg_catalog.format('%s.%s', n.nspname, c.relname) = any ('{postrider.events,postrider.deliveries,postrider.delivery_orderings,postrider.delivery_releases,postrider.compatibility,postrider.delivery_holds,postrider.delivery_lanes,postrider.channels,postrider.webhook_endpoints,postrider.owner_rates,postrider.channel_activity,postrider.replicas,postrider.erasures,postrider.api_tokens,postrider.api_requests,postrider.new_delivery,postrider.bodies,postrider.postponed_cancels,postrider.relay_budgets,postrider.operator_plans,postrider.delivery_wakes,postrider.database_marks,postrider.database_addresses,postrider_identity.accounts,postrider_identity.sessions,postrider_identity.oidc_clients,postrider_identity.oidc_authorization_codes,postrider_identity.oidc_session_clients,postrider_identity.email_addresses,postrider_identity.recoveries,postrider_identity.announcements,postrider_identity.notifications,postrider_identity.notification_addressees,postrider_identity.email_preferences,postrider_identity.event_streams,postrider_identity.groups,postrider_identity.group_members,postrider_identity.scim_destinations,postrider_identity.scim_links,postrider_identity.scim_creations,postrider_identity.scim_assignments,postrider_identity.scim_seen_members,postrider.queue_migrations,postrider.identity_migrations}')
                  union all
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
                   from pg_catalog.pg_proc p
-                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,detach_failure,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,enqueue_replacing_within,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_age_start,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,record_one,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,set_subject,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,call_with_json,call_with_texts,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,log_out_client_in_full,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,record_webhooks,send_mail,send_mail_in_full,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,has_content,index_key,key_of_mail,lane_state,mail_owner,make_delivery,new_id,periods,sends_current_state,wake_channel,without_content,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,scim_destinations_of,send_email,set_announcements,tell_streams,wants_announcements}')) as o (kind, name, holder)
+                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,detach_failure,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,enqueue_replacing_within,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_age_start,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,record_one,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,set_subject,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,call_with_json,call_with_texts,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,log_out_client_in_full,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,record_webhooks,send_mail,send_mail_in_full,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,has_content,index_key,key_of_mail,lane_state,mail_owner,mail_recipient,make_delivery,new_id,periods,sends_current_state,this_database,urgent_mail_origin,wake_channel,without_content,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,scim_destinations_of,send_email,set_announcements,tell_streams,wants_announcements}')) as o (kind, name, holder)
  where d.oid = pg_catalog.to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
    -- A role without the owner's privileges cannot have migrated, so it got its objects on purpose.
    and o.holder <> d.relowner and pg_catalog.pg_has_role(o.holder, d.relowner, 'usage')
@@ -2676,15 +2805,15 @@ declare
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'detach_failure', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'enqueue_replacing_within', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'set_subject', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'sends_current_state', 'wake_channel', 'without_content', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'scim_destinations_of', 'send_email', 'set_announcements', 'tell_streams', 'wants_announcements')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'detach_failure', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'enqueue_replacing_within', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'set_subject', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'mail_recipient', 'make_delivery', 'new_id', 'periods', 'sends_current_state', 'this_database', 'urgent_mail_origin', 'wake_channel', 'without_content', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'scim_destinations_of', 'send_email', 'set_announcements', 'tell_streams', 'wants_announcements')
           order by signature) f);
     -- The functions that migrations have created, before they get their first revision. No role was granted them yet.
     unrevised text[];
     one       record;
     holder    record;
 begin
-if to_regclass('postrider.queue_migrations') is not null and (select queue_functions from postrider.compatibility) < 28 then
-unrevised := unrevised || (select array['cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'detach_failure', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'enqueue_replacing_within', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'set_subject', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'sends_current_state', 'wake_channel', 'without_content'] from postrider.compatibility where queue_functions = 0);
+if to_regclass('postrider.queue_migrations') is not null and (select queue_functions from postrider.compatibility) < 29 then
+unrevised := unrevised || (select array['cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'detach_failure', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'enqueue_replacing_within', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'set_subject', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'mail_recipient', 'make_delivery', 'new_id', 'periods', 'sends_current_state', 'this_database', 'urgent_mail_origin', 'wake_channel', 'without_content'] from postrider.compatibility where queue_functions = 0);
 
 execute $text$-- Cancels the unfinished ones among the deliveries `ids`: the only statement that does, for Rust and for SQL. The reason, if
 -- there is one, replaces their last error. Returns them, with the end of the lease if an attempt is under way. The caller
@@ -3005,8 +3134,8 @@ create or replace function postrider.detach_failure() returns trigger
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
 as $$
 begin
-    -- This runs at the commit. By then the failure may be cancelled, retried or moved, or a replica of 0.11.0 may have
-    -- detached it. Each of these keeps the key's count right by itself.
+    -- This runs at the commit. By then the failure may be cancelled, retried or moved. Each of these keeps the key's
+    -- count right by itself.
     -- Planner hint: `is true` hides a condition from the indexes, so that the row is looked up by id.
     update postrider.deliveries d set ordering_key = null, ordinal = null, claimable = true
      where d.id = new.id and (d.status = 'failed' and d.channel = new.channel and d.ordering_key = new.ordering_key) is true;
@@ -3153,6 +3282,19 @@ begin
            turn_at = case when l.failures > 0 then least(l.turn_at, statement_timestamp()) else l.turn_at end,
            released_at = greatest(l.released_at, excluded.released_at),
            operator_released_at = greatest(l.operator_released_at, excluded.operator_released_at);
+
+    if old.address is not null then
+        -- A deferred mail does not name its hold. If another one covers it, its attempt defers it again. Mail
+        -- that is due in over an hour was set aside by a restore.
+        update postrider.deliveries d
+           set status_since = statement_timestamp(), due_at = statement_timestamp(), ready_at = statement_timestamp()
+         where d.id = any (array(
+               select w.id
+                 from postrider.deliveries w
+                where w.channel = old.channel and w.status = 'pending' and w.last_error = 'address_held' and w.claim_token is null
+                  and w.due_at <= clock_timestamp() + make_interval(hours => 1)
+                  for no key update skip locked));
+    end if;
     return null;
 end
 $$;
@@ -3294,15 +3436,16 @@ end
 $$;
 $text$;
 
-execute $text$-- Erases the secrets of failed deliveries that have reached their maximum age, and looks again at the bodies that
--- release_bodies has left. Cleanup calls it. Returns how many entries it has completed, `most` at most.
+execute $text$-- Erases the content of failed and cancelled messages whose own maximum age has passed, and looks again at the
+-- bodies that release_bodies has left. Cleanup calls it. Returns how many entries it has completed, `most` at most.
 create or replace function postrider.erase_overdue(most bigint) returns bigint
     language plpgsql volatile set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = off set jit = off
 as $$
 declare
-    entry record;
-    done  bigint := 0;
+    entry      record;
+    kept_until timestamptz;
+    done       bigint := 0;
 begin
     for entry in
         select e.delivery, e.body
@@ -3315,11 +3458,20 @@ begin
         if entry.body is not null then
             perform postrider.forget_bodies(array[entry.body]);
         else
-            perform from postrider.deliveries d where d.id = entry.delivery for no key update skip locked;
+            select d.expires_at into kept_until from postrider.deliveries d where d.id = entry.delivery for no key update skip locked;
             -- If another session has locked the delivery, the entry stays for the next pass.
             continue when not found and exists (select from postrider.deliveries d where d.id = entry.delivery);
-            -- A delivery that an operator has retried gets a new entry if it fails again.
-            perform postrider.erase_secret(entry.delivery);
+            -- The delivery decides: a retry can remove its maximum age, and 0.12.0 made entries for the channel's.
+            if kept_until > statement_timestamp() then
+                update postrider.erasures e
+                   set due_at = least(kept_until, statement_timestamp() + make_interval(hours => 720))
+                 where e.delivery = entry.delivery;
+                done := done + 1;
+                continue;
+            elsif kept_until is not null then
+                -- A delivery that is pending again is left alone. The trigger erases it at its end.
+                perform postrider.erase_secret(entry.delivery);
+            end if;
         end if;
         delete from postrider.erasures e where e.delivery = entry.delivery;
         done := done + 1;
@@ -3366,13 +3518,16 @@ begin
     loop
         select pg_catalog.array_agg(p.claim_token), pg_catalog.array_agg(p.dedup_after) into tokens, taken
           -- A delivery whose cancel is postponed no longer waits. Neither does one that a restore has set aside, or one from
-          -- a dump that is not held yet: see src/queue/restore. The delivery's id then serves as the token.
+          -- a dump or a template that is not held yet: see src/queue/restore. The delivery's id then serves as the token.
+          -- A snapshot shows nothing until a sender has held it, so there an old mail still counts for its key.
           from (select coalesce(d.claim_token,
                                 (select c.delivery from postrider.postponed_cancels c where c.delivery = d.id limit 1),
                                 case when d.ready_at > timestamptz '3000-01-01 00:00+00' then d.id
-                                     when d.recorded_in is distinct from d.tableoid
+                                     when d.recorded_in is distinct from d.tableoid or d.recorded_on <> postrider.this_database()
                                      then (select d.id from postrider.channels c
-                                            where c.name = d.channel and c.served_in[2] <> d.tableoid::bigint) end) as claim_token,
+                                            where c.name = d.channel
+                                              and (c.served_in[2] <> d.tableoid::bigint
+                                                   or pg_relation_filepath(d.tableoid) not like '%/' || c.served_in[1] || '/%')) end) as claim_token,
                        d.dedup_after
                   from postrider.deliveries d
                  where d.channel = of_channel and d.dedup_key = of_key and d.status = 'pending'
@@ -3506,7 +3661,7 @@ end
 $$;
 $text$;
 
-execute $text$-- Nothing calls this. But for a role that only records, the Django migrations of 0.11.0 fail if it does not exist. Drop it when
+execute $text$-- Nothing calls this. But for a role that only records, the Django migrations of 0.12.0 fail if it does not exist. Drop it when
 -- that release no longer runs beside the current one.
 create or replace function postrider.is_next(of_channel text, of_owner text, recorded timestamptz, lease interval, large integer)
     returns boolean
@@ -3657,9 +3812,11 @@ begin
             expires := (statement_timestamp() at time zone 'UTC' + one.max_age) at time zone 'UTC';
         end if;
         insert into postrider.deliveries
-               (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent)
+               (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent,
+                recorded_on)
         values (one.id, event, one.channel, one.owner, one.subject, one.destination, coalesce(one.payload, 'null'),
-                clock_timestamp(), expires, one.metadata, one.traceparent);
+                clock_timestamp(), expires, one.metadata, one.traceparent,
+                postrider.urgent_mail_origin(one.channel));
         return array[one.id];
     end if;
 
@@ -3716,14 +3873,15 @@ begin
         end if;
         insert into postrider.deliveries
                (id, event_id, channel, owner, subject, ordering_key, ordinal, claimable, dedup_key, dedup_after, destination,
-                payload, status_since, due_at, ready_at, expires_at, metadata, traceparent)
+                payload, status_since, due_at, ready_at, expires_at, metadata, traceparent, recorded_on)
         select w.id, event, w.channel, w.owner, w.subject, w.ordering_key, ordinals[w.ordinality],
                waits[w.ordinality] is not true, w.dedup_key, token, w.destination,
                coalesce(w.payload, 'null'), -- Rust passes the fields as JSON, whose null becomes SQL's
                greatest(case when w.ages_from_due then (utc_now + w.delay) at time zone 'UTC' else statement_timestamp() end,
                         ages_from[w.ordinality]),
                due.at, greatest(due.at, (clock_timestamp() at time zone 'UTC' + w.delay) at time zone 'UTC'),
-               (utc_now + w.max_age) at time zone 'UTC', w.metadata, w.traceparent
+               (utc_now + w.max_age) at time zone 'UTC', w.metadata, w.traceparent,
+               postrider.urgent_mail_origin(w.channel)
           from unnest(wanted) with ordinality w
          cross join lateral (select greatest((utc_now + w.delay) at time zone 'UTC', held[w.ordinality])) as due (at)
             on conflict do nothing;
@@ -3798,9 +3956,10 @@ begin
 
     if replaced_key is null then
         insert into postrider.deliveries
-               (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent)
+               (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent,
+                recorded_on)
         values (new_id, coalesce(event, new_id), of_channel, of_owner, of_subject, to_destination, new_payload, clock_timestamp(), expires,
-                new_metadata, trace)
+                new_metadata, trace, postrider.urgent_mail_origin(of_channel))
      returning case when (select c.watched_until > statement_timestamp() + interval '1 second'
                             from postrider.channels c where c.name = of_channel) is not true
                     then postrider.wake_channel(of_channel) end into woken;
@@ -3809,9 +3968,9 @@ begin
             token := postrider.cancel_replaced(of_channel, replaced_key);
             insert into postrider.deliveries
                    (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent,
-                    dedup_key, dedup_after)
+                    dedup_key, dedup_after, recorded_on)
             values (new_id, coalesce(event, new_id), of_channel, of_owner, of_subject, to_destination, new_payload, clock_timestamp(), expires,
-                    new_metadata, trace, replaced_key, token)
+                    new_metadata, trace, replaced_key, token, postrider.urgent_mail_origin(of_channel))
                 on conflict do nothing
          returning case when (select c.watched_until > statement_timestamp() + interval '1 second'
                                 from postrider.channels c where c.name = of_channel) is not true
@@ -3934,7 +4093,7 @@ begin
     if not found then
         oldest := postrider.built_in_max_age(of_channel);
         if oldest is null then
-            raise exception 'postrider: there is no channel %', coalesce(of_channel, 'null')
+            raise exception 'postrider: there is no channel %', coalesce(left(of_channel, 80), 'null')
                 using errcode = 'invalid_parameter_value',
                       hint = 'Start the program that serves it once. These are known: '
                              || coalesce((select string_agg(c.name, ', ' order by c.name) from postrider.channels c), 'none') || '.';
@@ -4368,10 +4527,8 @@ begin
     if mime is not null then
         is_one_kind := num_nonnulls(subject, text, html, reply_to, headers, template, fields, language, sealed, attachments) = 0;
     elsif sealed is not null then
-        is_one_kind := num_nonnulls(subject, text, html, reply_to, language, attachments) = 0
-            and (fields is null or template is not null)
-            -- Hosts of 0.11.0 repeat these two headers of a sealed MIME message. They are ignored.
-            and case when jsonb_typeof(headers) = 'object' then headers - '{From,Sender}'::text[] = '{}' else headers is null end;
+        is_one_kind := num_nonnulls(subject, text, html, reply_to, headers, language, attachments) = 0
+            and (fields is null or template is not null);
     elsif template is not null then
         is_one_kind := coalesce(subject, text, html) is null;
     else
@@ -4491,9 +4648,8 @@ end
 $$;
 $text$;
 
-execute $text$-- Refuses a sender's domain or a template of the operator's that no running replica has. If none runs, the call cannot
--- know, and the mail waits for a replica that has it. Each send checks again. Only the HTTP API passes a sender, because its
--- caller sees the refusal.
+execute $text$-- Refuses a sender's domain that no running replica has. If none runs, the call cannot know, and the mail waits for
+-- a replica that has it. Each send checks again. Only the HTTP API passes a sender, because its caller sees the refusal.
 --
 -- It also refuses fields that the template cannot render. It judges only their shape, because the fields of sealed mail
 -- come with their values blanked.
@@ -4572,9 +4728,8 @@ begin
      order by has_names desc, u.place nulls first
      limit 1;
     if not found then
-        raise exception 'postrider: there is no template %', template
-            using errcode = 'invalid_parameter_value',
-                  hint = '`postrider mail preview` lists the templates. Add your own to the folder of --mail-templates.';
+        -- The template may be deployed next. Frameworks hide the error of a reset, so its mail must wait instead.
+        return;
     end if;
     if not version.has_names then
         raise exception 'postrider: the template % needs the fields %', template, version.names
@@ -4898,7 +5053,9 @@ begin
          where d.id = any (ids) and (d.channel = 'email' and d.status = 'pending') is true
            and d.metadata -> 'delay_seconds' is null
            -- Planner hint: unlike `not exists`, this is always a look-up by the key.
-           and (select h.is_probed from postrider.delivery_holds h where h.channel = 'email' and h.owner = d.owner) is not false);
+           and (select h.is_probed from postrider.delivery_holds h where h.channel = 'email' and h.owner = d.owner) is not false
+           and (select h.address from postrider.delivery_holds h
+                 where h.channel = 'email' and h.owner = postrider.mail_owner(null, d.payload #>> '{message,address}')::text) is null);
     if cardinality(goodbyes) > 0 then
         ids := array(select unnest(ids) except select unnest(goodbyes));
         -- Her addresses have gone with her account, so a later call can find this mail only by its subject.
@@ -4920,7 +5077,8 @@ $$;
 $text$;
 
 execute $text$-- The part of postrider.erase that replaces addresses by the word "erased": in acts, in the names of tokens, in the filters of plans,
--- and wherever an author is stored. `addresses` has each address in lower case, with the time until which it was the person's.
+-- in holds, and wherever an author is stored. `addresses` has each address in lower case, with the time until
+-- which it was the person's.
 --
 -- It runs in a host's transaction, so it waits for no row. It returns how many it has skipped.
 create or replace function postrider.erase_from_history(addresses jsonb) returns bigint
@@ -4987,6 +5145,7 @@ begin
         for place in
             select p.name, p.author, p.since
               from (values ('postrider.channels', 'held_by', 'held_since'),
+                           ('postrider.delivery_holds', 'address', 'held_since'),
                            ('postrider.delivery_holds', 'held_by', 'held_since'),
                            ('postrider.delivery_holds', 'paused_by', 'paused_since'),
                            ('postrider.operator_plans', 'run_by', 'planned_at'),
@@ -5010,15 +5169,13 @@ end
 $$;
 $text$;
 
-execute $text$-- Trigger after a mail or a simple message has succeeded, or after a sealed one has ended in any way. Erases its content, unless it
--- has failed before its maximum age: an operator can still retry that one, so erase_overdue erases it later.
+execute $text$-- Trigger after a mail or a simple message has succeeded, or has ended otherwise with a maximum age of its own. Erases
+-- its content, sealed or not. An operator can still retry it until that age, so erase_overdue erases it then.
 create or replace function postrider.erase_sealed_body() returns trigger
     language plpgsql set search_path = pg_catalog, pg_temp
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
     set timezone = 'UTC'
 as $$
-declare
-    kept_until timestamptz;
 begin
     if new.erased_at is not null then
         -- success.sql has erased the payload in its own update, and has left only the body.
@@ -5026,12 +5183,10 @@ begin
         return null;
     end if;
 
-    if new.status = 'failed' and new.last_error is distinct from 'expired' then
-        kept_until := least(new.expires_at, old.status_since + coalesce(
-            (select c.max_age from postrider.channels c where c.name = new.channel), postrider.built_in_max_age(new.channel)));
-    end if;
-    if kept_until > pg_catalog.statement_timestamp() then
-        insert into postrider.erasures (due_at, delivery) values (kept_until, new.id)
+    if new.status <> 'succeeded' and new.expires_at > statement_timestamp() then
+        -- The entry must not outlive a deleted delivery by years, so erase_overdue renews it.
+        insert into postrider.erasures (due_at, delivery)
+        values (least(new.expires_at, statement_timestamp() + interval '720 hours'), new.id)
             on conflict (delivery) do update set due_at = excluded.due_at;
     else
         perform postrider.erase_secret(new.id);
@@ -5180,11 +5335,11 @@ begin
                   hint = 'They are the aud, the sub and the sid of the ID tokens that your service issued to this client.';
     end if;
     if coalesce(uri, '') !~* '^https?://[^[:space:]/?#][^[:space:]]*$' then
-        raise exception 'postrider: the logout URI of the client % is not an https URL', client
+        raise exception 'postrider: the logout URI of the client % is not an https URL', left(client, 500)
             using errcode = 'invalid_parameter_value', hint = 'Pass its backchannel_logout_uri, and skip a client that has none.';
     end if;
     if signing not in ('ES256', 'RS256', 'EdDSA') then
-        raise exception 'postrider: cannot sign a logout token with %', signing
+        raise exception 'postrider: cannot sign a logout token with %', left(signing, 80)
             using errcode = 'invalid_parameter_value', hint = 'Use ES256, RS256 or EdDSA.';
     end if;
     one := postrider.checked_delivery(
@@ -5513,12 +5668,13 @@ begin
     <<short_way>>
     begin
         exit short_way when pg_collation_for(recipients) <> '"default"' or bulk or mime is not null or delay <> '0'
-                         or coalesce(fields, attachments) is not null or coalesce(reply_to, template, language) is not null
+                         or coalesce(headers, fields, attachments) is not null
+                         or coalesce(reply_to, template, language) is not null
                          or (case when replace then dedup_key is null else dedup_key is not null end) or cardinality(recipients) <> 1;
         exit short_way when (octet_length(mailbox) <= 64 and mailbox ~ plain_address) is not true;
         if sealed is null then
             -- These texts fit into the payload even if each byte needs an escape.
-            exit short_way when (headers is null and least(octet_length(text), octet_length(html)) > 0
+            exit short_way when (least(octet_length(text), octet_length(html)) > 0
                                  and greatest(octet_length(text), octet_length(html)) <= 20000
                                  and octet_length(subject) <= 998 and subject !~ E'[[:cntrl:]\\u2028\\u2029]') is not true;
         else
@@ -5534,9 +5690,6 @@ begin
                 origin := rtrim(split_part(sender, '<', 2), '>');
             end if;
             exit short_way when (octet_length(origin) <= 64 and origin ~ plain_address) is not true;
-        end if;
-        if headers is not null then
-            exit short_way when headers <> jsonb_build_object('From', headers ->> 'From');
         end if;
 
         if max_age is not null then
@@ -5738,10 +5891,6 @@ begin
 
     if bulk then
         channel := postrider.channel_of_bulk_mail();
-        -- A bulk cancel by 0.11.0 leaves out large mail that lacks this mark.
-        if body is not null then
-            message := message || '{"bulk": true}';
-        end if;
     end if;
     if reference is not null then
         metadata := postrider.metadata_of_reference(reference);
@@ -6124,6 +6273,12 @@ create or replace function postrider.mail_owner(account text, address text) retu
 return postrider.account_id(coalesce(account, lower(address)));
 $text$;
 
+execute $text$-- The address in the payload of a mail, in lower case. Null for links and announcements, which read it at the send.
+create or replace function postrider.mail_recipient(payload jsonb) returns text
+    language sql immutable parallel safe
+return lower(payload #>> '{message,address}');
+$text$;
+
 execute $text$-- The only place that lists the fields of a new_delivery by position. Callers name the arguments.
 --
 -- PostgreSQL stores this expression parsed, and fills a field that the type gains later with null. So hosts go on recording
@@ -6186,6 +6341,22 @@ create or replace function postrider.sends_current_state(of_channel text) return
 return of_channel = 'scim';
 $text$;
 
+execute $text$-- A number that stands for this database until its server restarts. A template's copy, a snapshot and a standby have another.
+--
+-- A table's file is in a folder that has the database's OID as its name. Unlike a subquery of pg_database, the path costs
+-- nothing in a statement that does not evaluate it.
+create or replace function postrider.this_database() returns bigint
+    language sql stable parallel safe
+return hashtextextended(split_part(pg_relation_filepath('pg_catalog.pg_class'::regclass), '/', -2),
+                        (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint);
+$text$;
+
+execute $text$-- The value of deliveries.recorded_on for a new delivery. Only urgent mail needs one, because a copy holds all other channels.
+create or replace function postrider.urgent_mail_origin(of_channel text) returns bigint
+    language sql stable parallel safe
+return case when of_channel = 'email' then postrider.this_database() end;
+$text$;
+
 execute $text$-- Wakes a channel's claimers at the commit, unless the host has switched that off. Callers assign the result to a variable,
 -- because `perform` would run a whole query.
 --
@@ -6206,9 +6377,9 @@ return jsonb_set(payload, '{message}', case
     else jsonb_set((payload -> 'message') - 'notice', '{template}', payload #> '{message,notice,content}') end);
 $text$;
 
-update postrider.compatibility set queue_functions = 28;
+update postrider.compatibility set queue_functions = 29;
 end if;
-if to_regclass('postrider.identity_migrations') is not null and (select identity_functions from postrider.compatibility) < 28 then
+if to_regclass('postrider.identity_migrations') is not null and (select identity_functions from postrider.compatibility) < 29 then
 unrevised := unrevised || (select array['erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'scim_destinations_of', 'send_email', 'set_announcements', 'tell_streams', 'wants_announcements'] from postrider.compatibility where identity_functions = 0);
 
 execute $text$-- The part of postrider.erase that needs the identity schema. It purges `account` and the account that has verified `mailbox`,
@@ -6353,7 +6524,7 @@ begin
     end if;
     -- An error would undo the sign-out itself.
     if wanted is null and log_out.client is not null then
-        raise warning 'postrider: there is no client % with a logout URI, so it is not told', log_out.client
+        raise warning 'postrider: there is no client % with a logout URI, so it is not told', left(log_out.client, 500)
             using hint = 'See `postrider clients list`, or call log_out_client, which needs no list.';
     end if;
     -- `perform` would run a whole query.
@@ -6518,7 +6689,8 @@ begin
            from postrider_identity.oidc_session_clients t
            join postrider_identity.oidc_clients c on c.id = t.client_id
           where t.session_id = session and c.backchannel_logout_uri is not null;
-        perform postrider.tell_streams('session-revoked', account::text, '{"reason": "the account was deleted"}', session::text);
+        perform postrider.tell_streams('session-revoked', coalesce(hosts_id, account::text),
+                                       '{"reason": "the account was deleted"}', session::text);
     end loop;
     perform postrider.erase_deliveries(array(
         select d.id from postrider.deliveries d
@@ -6548,12 +6720,11 @@ $text$;
 execute $text$-- Creates or changes the copy of one of the host's accounts. Returns whether anything changed; if not, it records nothing.
 -- docs/scim.md describes the arguments.
 --
--- An omitted argument keeps its value. Null removes a name or the language, so their default is a marker. The address has no marker:
--- the Python package of 0.11.0 omits an address that is None, and mail must not go on to an address that was removed.
+-- An omitted argument keeps its value. Null removes the address, a name or the language, so their default is a marker.
 create or replace function postrider.put_account(
     id          text,
     user_name   text,
-    address     text default null,
+    address     text default '<unchanged>',
     given_name  text default '<unchanged>',
     family_name text default '<unchanged>',
     active      boolean default null,
@@ -6565,9 +6736,11 @@ as $$
 #variable_conflict use_column
 declare
     omitted constant text := '<unchanged>';
+    longest constant integer := 500;
     account uuid := postrider.account_id(put_account.id);
     -- An over-long address is refused as an empty one, without any work on it.
-    typed   text := case when octet_length(put_account.address) > 8192 then '' else nullif(btrim(put_account.address), '') end;
+    typed   text := case when octet_length(put_account.address) > 8192 then ''
+                         else nullif(btrim(nullif(put_account.address, omitted)), '') end;
     mailbox text := postrider.mail_address(typed);
     tag     text := nullif(replace(nullif(put_account.language collate "default", omitted), '_', '-'), '');
     given   text := nullif(btrim(nullif(put_account.given_name, omitted)), '');
@@ -6584,6 +6757,22 @@ begin
     if (length(put_account.id) between 1 and 500 and length(put_account.user_name) between 1 and 500) is not true then
         raise exception 'postrider: put_account needs an id and a user_name of 1 to 500 characters'
             using errcode = 'invalid_parameter_value', hint = 'If your accounts have no user name, pass the address as one.';
+    end if;
+    -- A destination repeats the names in its responses, and a response that is too large would fail even a disabling.
+    if greatest(length(given), length(family)) > longest then
+        -- A name must not keep a leaver active. Nor may one that an earlier release has stored fail each later call.
+        if put_account.active is not false and not exists (
+               select from postrider_identity.accounts a
+                where a.id = account
+                  and (length(given) > longest and left(given, longest) is distinct from left(a.given_name, longest)) is not true
+                  and (length(family) > longest and left(family, longest) is distinct from left(a.family_name, longest)) is not true)
+        then
+            raise exception 'postrider: a name of the account % has more than % characters', put_account.id, longest
+                using errcode = 'invalid_parameter_value', hint = format('Shorten it, for example with left(name, %s).', longest);
+        end if;
+        raise warning 'postrider: a name of the account % is cut to % characters', put_account.id, longest;
+        given := left(given, longest);
+        family := left(family, longest);
     end if;
     if typed is not null and mailbox is null then
         -- An account is a copy of the host's row, so its address needs only the form of one. Release 0.2.0 stored such
@@ -6614,7 +6803,7 @@ begin
             on conflict do nothing;
         changed := found;
         -- Transactions about one person take turns, even if nothing changes. The lock of `do update` would wait for an announcement.
-        select a.state, a.given_name, a.family_name, a.language into stored
+        select a.state, a.given_name, a.family_name, a.language, a.wanted_address into stored
           from postrider_identity.accounts a
          where a.id = account
            for no key update;
@@ -6623,8 +6812,8 @@ begin
 
     -- These values were read under the lock, so none is older than another transaction's change.
     status := case when put_account.active is null then stored.state else status end;
-    given := case when put_account.given_name = omitted then stored.given_name else given end;
-    family := case when put_account.family_name = omitted then stored.family_name else family end;
+    given := case when put_account.given_name = omitted then left(stored.given_name, longest) else given end;
+    family := case when put_account.family_name = omitted then left(stored.family_name, longest) else family end;
     tag := case when put_account.language = omitted then stored.language else tag end;
     update postrider_identity.accounts a
        set external_id = put_account.id, handle = put_account.user_name, state = status, given_name = given, family_name = family,
@@ -6635,6 +6824,9 @@ begin
     changed := changed or found;
 
     select e.address into present from postrider_identity.email_addresses e where e.account_id = account and e.is_primary;
+    if put_account.address = omitted then
+        mailbox := coalesce(present, stored.wanted_address);
+    end if;
     if mailbox is distinct from present then
         -- The former address stays, so that erase finds the mail that went there.
         update postrider_identity.email_addresses e set is_primary = false, removed_at = statement_timestamp()
@@ -6722,12 +6914,12 @@ begin
     end if;
     perform from postrider_identity.accounts a where a.id = member for no key update;
     if not found then
-        raise exception 'postrider: there is no account %', put_member.account_id
+        raise exception 'postrider: there is no account %', left(put_member.account_id, 500)
             using errcode = 'foreign_key_violation', hint = 'Call put_account first.';
     end if;
     perform from postrider_identity.groups g where g.id = joined for key share;
     if not found then
-        raise exception 'postrider: there is no group %', put_member.group_id
+        raise exception 'postrider: there is no group %', left(put_member.group_id, 500)
             using errcode = 'foreign_key_violation', hint = 'Call put_group first.';
     end if;
     insert into postrider_identity.group_members (group_id, account_id) values (joined, member) on conflict do nothing;
@@ -6895,7 +7087,7 @@ begin
     end if;
     notice := postrider.checked_notice(send_email.template, send_email.fields);
     if notice is null or send_email.template = 'announcement' then
-        raise exception 'postrider: there is no template % for send_email', coalesce(send_email.template, 'null')
+        raise exception 'postrider: there is no template % for send_email', coalesce(left(send_email.template, 80), 'null')
             using errcode = 'invalid_parameter_value',
                   hint = 'There are account_secured, account_recovered, address_added, address_removed, address_replaced, '
                          'passkey_added, passkey_removed, new_sign_in and alert. For other mail, call send_mail.';
@@ -6932,7 +7124,7 @@ begin
     -- An opt-out that is dropped in silence would let the next announcement through.
     perform from postrider_identity.accounts a where a.id = chooser for key share;
     if not found then
-        raise exception 'postrider: there is no account %', account
+        raise exception 'postrider: there is no account %', left(account, 500)
             using errcode = 'foreign_key_violation', hint = 'Call put_account first.';
     end if;
 
@@ -6999,7 +7191,7 @@ begin
         return postrider.tell_streams(event collate "default", subject, details, session, email, traceparent);
     end if;
     if optional is null then
-        raise exception 'postrider: there is no event % for streams', coalesce(tell_streams.event, 'null')
+        raise exception 'postrider: there is no event % for streams', coalesce(left(tell_streams.event, 80), 'null')
             using errcode = 'invalid_parameter_value',
                   hint = 'There are session-revoked, credential-change, account-disabled, account-enabled, account-purged, '
                          'account-credential-change-required, recovery-activated and recovery-information-changed.';
@@ -7026,7 +7218,8 @@ begin
      order by d.name
      limit 1;
     if wrong is not null then
-        raise exception 'postrider: the event % needs another value for the detail %, or does not have it', tell_streams.event, wrong
+        raise exception 'postrider: the event % needs another value for the detail %, or does not have it',
+                        tell_streams.event, left(wrong, 80)
             using errcode = 'invalid_parameter_value',
                   detail = format('Its details are %s.', coalesce(nullif(array_to_string(required || optional, ', '), ''), 'none')),
                   hint = case when words ? wrong then format('%s is one of %s.', wrong, words -> wrong) end;
@@ -7110,7 +7303,7 @@ end
 $$;
 $text$;
 
-update postrider.compatibility set identity_functions = 28;
+update postrider.compatibility set identity_functions = 29;
 end if;
 
 declare
@@ -7129,12 +7322,12 @@ begin
                 select case c.relkind when 'c' then 'type' else 'table' end,
                        pg_catalog.format('%I.%I', n.nspname, c.relname), c.relowner
                   from pg_catalog.pg_class c
-                 where c.relnamespace = n.oid and pg_catalog.format('%s.%s', n.nspname, c.relname) = any ('{postrider.events,postrider.deliveries,postrider.delivery_orderings,postrider.delivery_releases,postrider.compatibility,postrider.delivery_holds,postrider.delivery_lanes,postrider.channels,postrider.webhook_endpoints,postrider.owner_rates,postrider.channel_activity,postrider.replicas,postrider.erasures,postrider.api_tokens,postrider.api_requests,postrider.new_delivery,postrider.bodies,postrider.postponed_cancels,postrider.relay_budgets,postrider.operator_plans,postrider.delivery_wakes,postrider_identity.accounts,postrider_identity.sessions,postrider_identity.oidc_clients,postrider_identity.oidc_authorization_codes,postrider_identity.oidc_session_clients,postrider_identity.email_addresses,postrider_identity.recoveries,postrider_identity.announcements,postrider_identity.notifications,postrider_identity.notification_addressees,postrider_identity.email_preferences,postrider_identity.event_streams,postrider_identity.groups,postrider_identity.group_members,postrider_identity.scim_destinations,postrider_identity.scim_links,postrider_identity.scim_creations,postrider_identity.scim_assignments,postrider_identity.scim_seen_members,postrider.queue_migrations,postrider.identity_migrations}')
+                 where c.relnamespace = n.oid and pg_catalog.format('%s.%s', n.nspname, c.relname) = any ('{postrider.events,postrider.deliveries,postrider.delivery_orderings,postrider.delivery_releases,postrider.compatibility,postrider.delivery_holds,postrider.delivery_lanes,postrider.channels,postrider.webhook_endpoints,postrider.owner_rates,postrider.channel_activity,postrider.replicas,postrider.erasures,postrider.api_tokens,postrider.api_requests,postrider.new_delivery,postrider.bodies,postrider.postponed_cancels,postrider.relay_budgets,postrider.operator_plans,postrider.delivery_wakes,postrider.database_marks,postrider.database_addresses,postrider_identity.accounts,postrider_identity.sessions,postrider_identity.oidc_clients,postrider_identity.oidc_authorization_codes,postrider_identity.oidc_session_clients,postrider_identity.email_addresses,postrider_identity.recoveries,postrider_identity.announcements,postrider_identity.notifications,postrider_identity.notification_addressees,postrider_identity.email_preferences,postrider_identity.event_streams,postrider_identity.groups,postrider_identity.group_members,postrider_identity.scim_destinations,postrider_identity.scim_links,postrider_identity.scim_creations,postrider_identity.scim_assignments,postrider_identity.scim_seen_members,postrider.queue_migrations,postrider.identity_migrations}')
                  union all
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
                   from pg_catalog.pg_proc p
-                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,detach_failure,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,enqueue_replacing_within,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_age_start,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,record_one,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,set_subject,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,call_with_json,call_with_texts,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,log_out_client_in_full,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,record_webhooks,send_mail,send_mail_in_full,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,has_content,index_key,key_of_mail,lane_state,mail_owner,make_delivery,new_id,periods,sends_current_state,wake_channel,without_content,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,scim_destinations_of,send_email,set_announcements,tell_streams,wants_announcements}')) as o (kind, name, holder)
+                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,detach_failure,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,enqueue_replacing_within,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_age_start,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,record_one,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,set_subject,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,call_with_json,call_with_texts,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,log_out_client_in_full,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,record_webhooks,send_mail,send_mail_in_full,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,has_content,index_key,key_of_mail,lane_state,mail_owner,mail_recipient,make_delivery,new_id,periods,sends_current_state,this_database,urgent_mail_origin,wake_channel,without_content,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,scim_destinations_of,send_email,set_announcements,tell_streams,wants_announcements}')) as o (kind, name, holder)
  where d.oid = pg_catalog.to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
    -- A role without the owner's privileges cannot have migrated, so it got its objects on purpose.
    and o.holder <> d.relowner and pg_catalog.pg_has_role(o.holder, d.relowner, 'usage')
@@ -7166,7 +7359,7 @@ end;
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'detach_failure', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'enqueue_replacing_within', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'set_subject', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'make_delivery', 'new_id', 'periods', 'sends_current_state', 'wake_channel', 'without_content', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'scim_destinations_of', 'send_email', 'set_announcements', 'tell_streams', 'wants_announcements')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'detach_failure', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'enqueue_replacing_within', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'set_subject', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'mail_recipient', 'make_delivery', 'new_id', 'periods', 'sends_current_state', 'this_database', 'urgent_mail_origin', 'wake_channel', 'without_content', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'scim_destinations_of', 'send_email', 'set_announcements', 'tell_streams', 'wants_announcements')
           order by signature) f
           left join (values ('erase', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('log_out_client', 'insert', array['postrider.deliveries']), ('put_account', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('put_group', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('put_member', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('remove_account', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('remove_group', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('remove_member', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('results', 'select', array['postrider.deliveries']), ('set_announcements', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('wants_announcements', 'select', array['postrider.deliveries', 'postrider_identity.accounts'])) as r (name, privilege, tables) on r.name = f.name
          where f.is_own
