@@ -78,7 +78,8 @@ begin
                         tell_streams.event, left(wrong, 80)
             using errcode = 'invalid_parameter_value',
                   detail = format('Its details are %s.', coalesce(nullif(array_to_string(required || optional, ', '), ''), 'none')),
-                  hint = case when words ? wrong then format('%s is one of %s.', wrong, words -> wrong) end;
+                  hint = case when words ? wrong then format('%s is one of %s.', wrong, words -> wrong)
+                              else 'Pass only those details, each as a string.' end;
     end if;
     -- Those with details are objects, the others words.
     said := case
