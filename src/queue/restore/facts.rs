@@ -21,9 +21,9 @@ pub(super) use own_oids;
 /// Changes when a dump is loaded, or when the database's name leads to another one. `claim.sql` has a copy.
 macro_rules! fingerprint {
     () => {
-        "array(select pg_catalog.pg_relation_filepath(m.tableoid) || ' ' || m.xmin::text || ' '
-                      || 'postrider.deliveries'::pg_catalog.regclass::bigint::text
-                 from postrider.database_marks m order by m.id)"
+        "select pg_catalog.pg_relation_filepath(m.tableoid) || ' ' || m.xmin::text || ' '
+                || 'postrider.deliveries'::pg_catalog.regclass::bigint::text
+           from postrider.database_marks m"
     };
 }
 
@@ -86,11 +86,11 @@ impl DatabaseFacts {
     /// Reads the facts. Only a sender passes the `addresses` of its URL.
     pub(super) async fn read(connection: &mut PgConnection, addresses: Option<&[String]>) -> Result<Self, sqlx::Error> {
         let read = sqlx::query_as(concat! {
-            "select pg_catalog.statement_timestamp() as now, ", own_oids!(), " as oids, ", fingerprint!(), " as fingerprint,
+            "select pg_catalog.statement_timestamp() as now, ", own_oids!(), " as oids, array(", fingerprint!(), ") as fingerprint,
                     pg_catalog.to_json(array(
                         select pg_catalog.json_build_object('id', m.id, 'oids', m.oids, 'server', m.server,
                                                             'is_rewritten', (m.xmin = m.written_by) is not true)
-                          from postrider.database_marks m order by m.id)) as marks,
+                          from postrider.database_marks m)) as marks,
                     pg_catalog.has_function_privilege('pg_catalog.pg_control_system()', 'execute') as can_read_server,
                     (select pg_catalog.count(*) = 3 from pg_catalog.pg_index i
                       where i.indisprimary
