@@ -266,6 +266,10 @@ async fn a_change_keeps_what_it_does_not_name(site: ReceiverFixture) {
     {
         site.set(&id, &[flag, &value]).await.ok();
         expected[field] = json!(value);
+        // Another customer gets a new secret.
+        if flag == "--customer" {
+            expected["generation"] = json!(2);
+        }
         assert_eq!(site.listed(&id).await, expected);
     }
     let (flags, changed) = match site.kind.command {

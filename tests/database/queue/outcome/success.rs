@@ -20,7 +20,6 @@ const LEASED_MAILS: &str = r"
            case when n & 1 > 0 then 'id' || n end as message_id,
            (case when n & 2 > 0
                  then postrider.send_mail(array[n || '@rcpt.example'],
-                                          headers => jsonb_build_object('From', 'post@id.example'),
                                           sealed => '\x01'::bytea || repeat('x', 100 + (n & 4) * 1000)::bytea)
                  else postrider.send_mail(array[n || '@rcpt.example'], 'Hello', 'Text') end)[1] as id
       from generate_series(0, 255) n;

@@ -476,8 +476,8 @@ async fn responses_that_never_end_stay_within_the_limit_of_open_files() {
 #[tokio::test]
 async fn all_endpoints_that_begin_to_fail_together_are_noted() {
     let site = WebhookFixture::new(vec![Step::Send(empty_answer("500 Oops"))]).await;
-    for _ in 0..sized(4, 12) {
-        site.add("acme", &[]).await;
+    for number in 0..sized(4, 12) {
+        site.add("acme", &["--event", "invoice.paid", "--event", &format!("other.n{number}")]).await;
     }
     site.send("acme", "invoice.paid", json!({})).await;
     let _serve = site.serve().await;

@@ -173,10 +173,10 @@ async fn a_new_code_replaces_the_waiting_one_of_its_recipient() {
     for mail in [code("1", "ada").sealed(&key), code("2", "bob"), code("3", "ada")] {
         Outbox::new().send(connection, mail).await.unwrap();
     }
-    let all = "select string_agg(concat_ws(' ', payload #>> '{message,text}', status, last_error, payload #>> '{message,sealed}'),
+    let all = "select string_agg(concat_ws(' ', payload #>> '{message,text}', status, last_error, jsonb_typeof(payload #> '{message,sealed}')),
                                  ', ' order by id)
                  from postrider.deliveries";
-    assert_eq!(database.scalar::<String>(all).await, "cancelled superseded, 2 pending, 3 pending");
+    assert_eq!(database.scalar::<String>(all).await, "cancelled superseded string, 2 pending, 3 pending");
 
     let at_once = (0..8).map(|_| {
         let (pool, mail) = (database.pool().clone(), code("4", "ada"));
