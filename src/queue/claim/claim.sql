@@ -9,8 +9,8 @@
 -- Planner hint: each `order by` chooses an index: database_marks_pkey, delivery_releases_of_keys and delivery_wakes_pkey.
 with channel as materialized (
     select exists (select from postrider.channels c where c.name = $1 and c.held_since is not null)
-               or ($15 <> array(select pg_catalog.pg_relation_filepath(m.tableoid) || ' ' || m.xmin::text || ' '
-                                       || 'postrider.deliveries'::pg_catalog.regclass::bigint::text
+               or ($15 <> array(select m.xmin::text || pg_catalog.pg_relation_filepath(m.tableoid)
+                                       || (' ' || 'postrider.deliveries'::pg_catalog.regclass::bigint::text)
                                   from postrider.database_marks m order by m.id)) is true as is_held,
            exists (select from postrider.delivery_lanes l where l.channel = $1 and l.owner > '')
                or exists (select from postrider.delivery_holds h where h.channel = $1)

@@ -21,8 +21,8 @@ pub(super) use own_oids;
 /// Changes when a dump is loaded, or when the database's name leads to another one. `claim.sql` has a copy.
 macro_rules! fingerprint {
     () => {
-        "select pg_catalog.pg_relation_filepath(m.tableoid) || ' ' || m.xmin::text || ' '
-                || 'postrider.deliveries'::pg_catalog.regclass::bigint::text
+        "select m.xmin::text || pg_catalog.pg_relation_filepath(m.tableoid)
+                || (' ' || 'postrider.deliveries'::pg_catalog.regclass::bigint::text)
            from postrider.database_marks m"
     };
 }
