@@ -99,6 +99,7 @@ pub(crate) const QUEUE_FUNCTIONS: &[SqlFunction] = sql_functions! {
         "built_in_max_age",
         "has_content",
         "index_key",
+        "is_urgent_mail",
         "key_of_mail",
         "lane_state",
         "mail_owner",
@@ -108,7 +109,6 @@ pub(crate) const QUEUE_FUNCTIONS: &[SqlFunction] = sql_functions! {
         "periods",
         "sends_current_state",
         "this_database",
-        "urgent_mail_origin",
         "wake_channel",
         "without_content",
     ]

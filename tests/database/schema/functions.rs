@@ -10,7 +10,7 @@ use sqlx::{AssertSqlSafe, PgConnection};
 use crate::schema::migrations::sources;
 
 /// The revision in `src/model/functions.rs`, and the start of a digest of the functions that it stands for.
-const REVISION: (i32, &str) = (29, "01b83a20");
+const REVISION: (i32, &str) = (29, "9aeb0fef");
 
 const REPLACED: &str = "create or replace function postrider.new_id() returns uuid language sql as 'select null::uuid'";
 
