@@ -2664,7 +2664,7 @@ declare
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
                   from pg_catalog.pg_proc p
-                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,detach_failure,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,enqueue_replacing_within,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_age_start,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,record_one,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,set_subject,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,call_with_json,call_with_texts,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,log_out_client_in_full,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,record_webhooks,send_mail,send_mail_in_full,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,has_content,index_key,key_of_mail,lane_state,mail_owner,mail_recipient,make_delivery,new_id,periods,sends_current_state,this_database,urgent_mail_origin,wake_channel,without_content,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,scim_destinations_of,send_email,set_announcements,tell_streams,wants_announcements}')) as o (kind, name, holder)
+                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,detach_failure,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,enqueue_replacing_within,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_age_start,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,record_one,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,set_subject,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,call_with_json,call_with_texts,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,log_out_client_in_full,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,record_webhooks,send_mail,send_mail_in_full,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,has_content,index_key,is_urgent_mail,key_of_mail,lane_state,mail_owner,mail_recipient,make_delivery,new_id,periods,sends_current_state,this_database,wake_channel,without_content,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,scim_destinations_of,send_email,set_announcements,tell_streams,wants_announcements}')) as o (kind, name, holder)
  where d.oid = pg_catalog.to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
    -- A role without the owner's privileges cannot have migrated, so it got its objects on purpose.
    and o.holder <> d.relowner and pg_catalog.pg_has_role(o.holder, d.relowner, 'usage')
@@ -2698,7 +2698,7 @@ declare
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
                   from pg_catalog.pg_proc p
-                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,detach_failure,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,enqueue_replacing_within,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_age_start,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,record_one,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,set_subject,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,call_with_json,call_with_texts,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,log_out_client_in_full,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,record_webhooks,send_mail,send_mail_in_full,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,has_content,index_key,key_of_mail,lane_state,mail_owner,mail_recipient,make_delivery,new_id,periods,sends_current_state,this_database,urgent_mail_origin,wake_channel,without_content,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,scim_destinations_of,send_email,set_announcements,tell_streams,wants_announcements}')) as o (kind, name, holder)
+                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,detach_failure,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,enqueue_replacing_within,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_age_start,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,record_one,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,set_subject,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,call_with_json,call_with_texts,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,log_out_client_in_full,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,record_webhooks,send_mail,send_mail_in_full,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,has_content,index_key,is_urgent_mail,key_of_mail,lane_state,mail_owner,mail_recipient,make_delivery,new_id,periods,sends_current_state,this_database,wake_channel,without_content,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,scim_destinations_of,send_email,set_announcements,tell_streams,wants_announcements}')) as o (kind, name, holder)
  where d.oid = pg_catalog.to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
    -- A role without the owner's privileges cannot have migrated, so it got its objects on purpose.
    and o.holder <> d.relowner and pg_catalog.pg_has_role(o.holder, d.relowner, 'usage')
@@ -2805,7 +2805,7 @@ declare
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'detach_failure', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'enqueue_replacing_within', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'set_subject', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'mail_recipient', 'make_delivery', 'new_id', 'periods', 'sends_current_state', 'this_database', 'urgent_mail_origin', 'wake_channel', 'without_content', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'scim_destinations_of', 'send_email', 'set_announcements', 'tell_streams', 'wants_announcements')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'detach_failure', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'enqueue_replacing_within', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'set_subject', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'is_urgent_mail', 'key_of_mail', 'lane_state', 'mail_owner', 'mail_recipient', 'make_delivery', 'new_id', 'periods', 'sends_current_state', 'this_database', 'wake_channel', 'without_content', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'scim_destinations_of', 'send_email', 'set_announcements', 'tell_streams', 'wants_announcements')
           order by signature) f);
     -- The functions that migrations have created, before they get their first revision. No role was granted them yet.
     unrevised text[];
@@ -2813,7 +2813,7 @@ declare
     holder    record;
 begin
 if to_regclass('postrider.queue_migrations') is not null and (select queue_functions from postrider.compatibility) < 29 then
-unrevised := unrevised || (select array['cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'detach_failure', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'enqueue_replacing_within', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'set_subject', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'mail_recipient', 'make_delivery', 'new_id', 'periods', 'sends_current_state', 'this_database', 'urgent_mail_origin', 'wake_channel', 'without_content'] from postrider.compatibility where queue_functions = 0);
+unrevised := unrevised || (select array['cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'detach_failure', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'enqueue_replacing_within', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'set_subject', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'is_urgent_mail', 'key_of_mail', 'lane_state', 'mail_owner', 'mail_recipient', 'make_delivery', 'new_id', 'periods', 'sends_current_state', 'this_database', 'wake_channel', 'without_content'] from postrider.compatibility where queue_functions = 0);
 
 execute $text$-- Cancels the unfinished ones among the deliveries `ids`: the only statement that does, for Rust and for SQL. The reason, if
 -- there is one, replaces their last error. Returns them, with the end of the lease if an attempt is under way. The caller
@@ -3805,18 +3805,21 @@ declare
     waiting   uuid;
     token     uuid;
     inserted  bigint;
+    origin    bigint;
 begin
     -- Most calls end here. Preparing a statement costs more than running it for one row, so this one is as short as it can be.
     if cardinality(wanted) = 1 and one.ordering_key is null and one.dedup_key is null and one.delay = '0' then
         if one.max_age is not null then
             expires := (statement_timestamp() at time zone 'UTC' + one.max_age) at time zone 'UTC';
         end if;
+        if postrider.is_urgent_mail(one.channel) then
+            origin := postrider.this_database();
+        end if;
         insert into postrider.deliveries
                (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent,
                 recorded_on)
         values (one.id, event, one.channel, one.owner, one.subject, one.destination, coalesce(one.payload, 'null'),
-                clock_timestamp(), expires, one.metadata, one.traceparent,
-                postrider.urgent_mail_origin(one.channel));
+                clock_timestamp(), expires, one.metadata, one.traceparent, origin);
         return array[one.id];
     end if;
 
@@ -3826,6 +3829,9 @@ begin
         ids := array_append(ids, one.id);
         has_order := has_order or one.ordering_key is not null;
         has_dedup := has_dedup or one.dedup_key is not null;
+        if origin is null and postrider.is_urgent_mail(one.channel) then
+            origin := postrider.this_database();
+        end if;
     end loop;
     if has_dedup and cardinality(wanted) > 1 then
         -- A dedup key may need a second try, and must not keep a later key meanwhile. So each gets a call of its own.
@@ -3880,8 +3886,7 @@ begin
                greatest(case when w.ages_from_due then (utc_now + w.delay) at time zone 'UTC' else statement_timestamp() end,
                         ages_from[w.ordinality]),
                due.at, greatest(due.at, (clock_timestamp() at time zone 'UTC' + w.delay) at time zone 'UTC'),
-               (utc_now + w.max_age) at time zone 'UTC', w.metadata, w.traceparent,
-               postrider.urgent_mail_origin(w.channel)
+               (utc_now + w.max_age) at time zone 'UTC', w.metadata, w.traceparent, origin
           from unnest(wanted) with ordinality w
          cross join lateral (select greatest((utc_now + w.delay) at time zone 'UTC', held[w.ordinality])) as due (at)
             on conflict do nothing;
@@ -3948,10 +3953,15 @@ declare
     expires pg_catalog.timestamptz;
     woken   pg_catalog.bool;
     token   pg_catalog.uuid;
+    origin  pg_catalog.int8;
 begin
     if max_age is not null then
         -- In the caller's time zone, a day may not have 24 hours.
         expires := (statement_timestamp() at time zone 'UTC' + max_age) at time zone 'UTC';
+    end if;
+    -- As a part of the insert, this would be prepared in every channel.
+    if postrider.is_urgent_mail(of_channel) then
+        origin := postrider.this_database();
     end if;
 
     if replaced_key is null then
@@ -3959,7 +3969,7 @@ begin
                (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent,
                 recorded_on)
         values (new_id, coalesce(event, new_id), of_channel, of_owner, of_subject, to_destination, new_payload, clock_timestamp(), expires,
-                new_metadata, trace, postrider.urgent_mail_origin(of_channel))
+                new_metadata, trace, origin)
      returning case when (select c.watched_until > statement_timestamp() + interval '1 second'
                             from postrider.channels c where c.name = of_channel) is not true
                     then postrider.wake_channel(of_channel) end into woken;
@@ -3970,7 +3980,7 @@ begin
                    (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent,
                     dedup_key, dedup_after, recorded_on)
             values (new_id, coalesce(event, new_id), of_channel, of_owner, of_subject, to_destination, new_payload, clock_timestamp(), expires,
-                    new_metadata, trace, replaced_key, token, postrider.urgent_mail_origin(of_channel))
+                    new_metadata, trace, replaced_key, token, origin)
                 on conflict do nothing
          returning case when (select c.watched_until > statement_timestamp() + interval '1 second'
                                 from postrider.channels c where c.name = of_channel) is not true
@@ -6251,6 +6261,12 @@ create or replace function postrider.index_key(id uuid, key text) returns bigint
 return (('x' || left(id::text, 7))::bit(25)::bigint << 32) + hashtext(key);
 $text$;
 
+execute $text$-- Whether this is the one channel whose new deliveries are sent from a held copy. Only those need deliveries.recorded_on.
+create or replace function postrider.is_urgent_mail(of_channel text) returns boolean
+    language sql immutable parallel safe
+return of_channel = 'email';
+$text$;
+
 execute $text$-- The dedup key of one recipient's mail. It has a digest of the address, because lists show the key.
 create or replace function postrider.key_of_mail(dedup_key text, address text) returns text
     language sql stable parallel safe
@@ -6343,18 +6359,12 @@ $text$;
 
 execute $text$-- A number that stands for this database until its server restarts. A template's copy, a snapshot and a standby have another.
 --
--- A table's file is in a folder that has the database's OID as its name. Unlike a subquery of pg_database, the path costs
--- nothing in a statement that does not evaluate it.
+-- A table's file is in a folder that has the database's OID as its name. The path costs less than a subquery of
+-- pg_database.
 create or replace function postrider.this_database() returns bigint
     language sql stable parallel safe
 return hashtextextended(split_part(pg_relation_filepath('pg_catalog.pg_class'::regclass), '/', -2),
                         (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint);
-$text$;
-
-execute $text$-- The value of deliveries.recorded_on for a new delivery. Only urgent mail needs one, because a copy holds all other channels.
-create or replace function postrider.urgent_mail_origin(of_channel text) returns bigint
-    language sql stable parallel safe
-return case when of_channel = 'email' then postrider.this_database() end;
 $text$;
 
 execute $text$-- Wakes a channel's claimers at the commit, unless the host has switched that off. Callers assign the result to a variable,
@@ -7222,7 +7232,8 @@ begin
                         tell_streams.event, left(wrong, 80)
             using errcode = 'invalid_parameter_value',
                   detail = format('Its details are %s.', coalesce(nullif(array_to_string(required || optional, ', '), ''), 'none')),
-                  hint = case when words ? wrong then format('%s is one of %s.', wrong, words -> wrong) end;
+                  hint = case when words ? wrong then format('%s is one of %s.', wrong, words -> wrong)
+                              else 'Pass only those details, each as a string.' end;
     end if;
     -- Those with details are objects, the others words.
     said := case
@@ -7327,7 +7338,7 @@ begin
                 select 'function',
                        pg_catalog.format('%I.%I(%s)', n.nspname, p.proname, pg_catalog.oidvectortypes(p.proargtypes)), p.proowner
                   from pg_catalog.pg_proc p
-                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,detach_failure,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,enqueue_replacing_within,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_age_start,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,record_one,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,set_subject,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,call_with_json,call_with_texts,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,log_out_client_in_full,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,record_webhooks,send_mail,send_mail_in_full,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,has_content,index_key,key_of_mail,lane_state,mail_owner,mail_recipient,make_delivery,new_id,periods,sends_current_state,this_database,urgent_mail_origin,wake_channel,without_content,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,scim_destinations_of,send_email,set_announcements,tell_streams,wants_announcements}')) as o (kind, name, holder)
+                 where p.pronamespace = n.oid and p.proname = any ('{cancel_deliveries,cancel_replaced,catch_up_key,check_expansion,check_size,checked_delivery,deliveries_of,detach_failure,draw_ordinals,earlier_mail,end_hold,enqueue,enqueue_replacing,enqueue_replacing_within,erase_deliveries,erase_overdue,erase_secret,find_duplicate,forget_bodies,hold_with_customer,hold_without_customer,is_next,last_age_start,last_delivery_ids,last_unfinished_ordinal,lower_forms,read_traceparent,record_deliveries,record_delivery,record_one,refuse_broken_rule,refuse_destination,release_bodies,release_owners,results,schedule,set_subject,try_call,update_lagging_key,with_attempt,apply_customer_hold,built_in_fields,call_with_json,call_with_texts,channel_of_bulk_mail,check_customer_hold,check_mail_attachments,check_mail_content,check_mail_headers,check_mail_offered,checked_notice,computed_md5,erase,erase_from_history,erase_sealed_body,follow_endpoint_release,key_of_subject,log_out_client,log_out_client_in_full,mail_address,metadata_of_reference,name_digest,new_destination,note_former_url,receiver_name,record_webhooks,send_mail,send_mail_in_full,send_webhook,sender_of_mime,unfit_field,without_secret,account_id,address_keys,age_start,built_in_channels,built_in_max_age,has_content,index_key,is_urgent_mail,key_of_mail,lane_state,mail_owner,mail_recipient,make_delivery,new_id,periods,sends_current_state,this_database,wake_channel,without_content,erase_accounts,group_id,log_out,note_session_client,pass_on_address,provision,purge_account,put_account,put_group,put_member,refuse_change_of_sent,refuse_unrevoked_end,remove_account,remove_group,remove_member,scim_destinations_of,send_email,set_announcements,tell_streams,wants_announcements}')) as o (kind, name, holder)
  where d.oid = pg_catalog.to_regclass('postrider.deliveries') and n.nspname in ('postrider', 'postrider_identity')
    -- A role without the owner's privileges cannot have migrated, so it got its objects on purpose.
    and o.holder <> d.relowner and pg_catalog.pg_has_role(o.holder, d.relowner, 'usage')
@@ -7359,7 +7370,7 @@ end;
                     or pg_catalog.has_function_privilege(p.oid, 'execute') as is_allowed
            from pg_catalog.pg_proc p
            join pg_catalog.pg_namespace n on n.oid = p.pronamespace
-          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'detach_failure', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'enqueue_replacing_within', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'set_subject', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'key_of_mail', 'lane_state', 'mail_owner', 'mail_recipient', 'make_delivery', 'new_id', 'periods', 'sends_current_state', 'this_database', 'urgent_mail_origin', 'wake_channel', 'without_content', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'scim_destinations_of', 'send_email', 'set_announcements', 'tell_streams', 'wants_announcements')
+          where n.nspname in ('postrider', 'postrider_identity') and p.proname in ('cancel_deliveries', 'cancel_replaced', 'catch_up_key', 'check_expansion', 'check_size', 'checked_delivery', 'deliveries_of', 'detach_failure', 'draw_ordinals', 'earlier_mail', 'end_hold', 'enqueue', 'enqueue_replacing', 'enqueue_replacing_within', 'erase_deliveries', 'erase_overdue', 'erase_secret', 'find_duplicate', 'forget_bodies', 'hold_with_customer', 'hold_without_customer', 'is_next', 'last_age_start', 'last_delivery_ids', 'last_unfinished_ordinal', 'lower_forms', 'read_traceparent', 'record_deliveries', 'record_delivery', 'record_one', 'refuse_broken_rule', 'refuse_destination', 'release_bodies', 'release_owners', 'results', 'schedule', 'set_subject', 'try_call', 'update_lagging_key', 'with_attempt', 'apply_customer_hold', 'built_in_fields', 'call_with_json', 'call_with_texts', 'channel_of_bulk_mail', 'check_customer_hold', 'check_mail_attachments', 'check_mail_content', 'check_mail_headers', 'check_mail_offered', 'checked_notice', 'computed_md5', 'erase', 'erase_from_history', 'erase_sealed_body', 'follow_endpoint_release', 'key_of_subject', 'log_out_client', 'log_out_client_in_full', 'mail_address', 'metadata_of_reference', 'name_digest', 'new_destination', 'note_former_url', 'receiver_name', 'record_webhooks', 'send_mail', 'send_mail_in_full', 'send_webhook', 'sender_of_mime', 'unfit_field', 'without_secret', 'account_id', 'address_keys', 'age_start', 'built_in_channels', 'built_in_max_age', 'has_content', 'index_key', 'is_urgent_mail', 'key_of_mail', 'lane_state', 'mail_owner', 'mail_recipient', 'make_delivery', 'new_id', 'periods', 'sends_current_state', 'this_database', 'wake_channel', 'without_content', 'erase_accounts', 'group_id', 'log_out', 'note_session_client', 'pass_on_address', 'provision', 'purge_account', 'put_account', 'put_group', 'put_member', 'refuse_change_of_sent', 'refuse_unrevoked_end', 'remove_account', 'remove_group', 'remove_member', 'scim_destinations_of', 'send_email', 'set_announcements', 'tell_streams', 'wants_announcements')
           order by signature) f
           left join (values ('erase', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('log_out_client', 'insert', array['postrider.deliveries']), ('put_account', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('put_group', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('put_member', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('remove_account', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('remove_group', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('remove_member', 'delete', array['postrider.deliveries', 'postrider_identity.accounts']), ('results', 'select', array['postrider.deliveries']), ('set_announcements', 'insert', array['postrider.deliveries', 'postrider_identity.accounts']), ('wants_announcements', 'select', array['postrider.deliveries', 'postrider_identity.accounts'])) as r (name, privilege, tables) on r.name = f.name
          where f.is_own
