@@ -16,6 +16,7 @@ macro_rules! sql_functions {
 /// come last, because PostgreSQL resolves their names when it creates them.
 pub(crate) const QUEUE_FUNCTIONS: &[SqlFunction] = sql_functions! {
     "queue": [
+        "call_this_database",
         "cancel_deliveries",
         "cancel_replaced",
         "catch_up_key",

@@ -31,21 +31,18 @@ declare
     waiting   uuid;
     token     uuid;
     inserted  bigint;
-    origin    bigint;
 begin
     -- Most calls end here. Preparing a statement costs more than running it for one row, so this one is as short as it can be.
     if cardinality(wanted) = 1 and one.ordering_key is null and one.dedup_key is null and one.delay = '0' then
         if one.max_age is not null then
             expires := (statement_timestamp() at time zone 'UTC' + one.max_age) at time zone 'UTC';
         end if;
-        if postrider.is_urgent_mail(one.channel) then
-            origin := postrider.this_database();
-        end if;
         insert into postrider.deliveries
                (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent,
                 recorded_on)
         values (one.id, event, one.channel, one.owner, one.subject, one.destination, coalesce(one.payload, 'null'),
-                clock_timestamp(), expires, one.metadata, one.traceparent, origin);
+                clock_timestamp(), expires, one.metadata, one.traceparent,
+                case when postrider.is_urgent_mail(one.channel) then postrider.call_this_database() end);
         return array[one.id];
     end if;
 
@@ -55,9 +52,6 @@ begin
         ids := array_append(ids, one.id);
         has_order := has_order or one.ordering_key is not null;
         has_dedup := has_dedup or one.dedup_key is not null;
-        if origin is null and postrider.is_urgent_mail(one.channel) then
-            origin := postrider.this_database();
-        end if;
     end loop;
     if has_dedup and cardinality(wanted) > 1 then
         -- A dedup key may need a second try, and must not keep a later key meanwhile. So each gets a call of its own.
@@ -112,7 +106,8 @@ begin
                greatest(case when w.ages_from_due then (utc_now + w.delay) at time zone 'UTC' else statement_timestamp() end,
                         ages_from[w.ordinality]),
                due.at, greatest(due.at, (clock_timestamp() at time zone 'UTC' + w.delay) at time zone 'UTC'),
-               (utc_now + w.max_age) at time zone 'UTC', w.metadata, w.traceparent, origin
+               (utc_now + w.max_age) at time zone 'UTC', w.metadata, w.traceparent,
+               case when postrider.is_urgent_mail(w.channel) then postrider.call_this_database() end
           from unnest(wanted) with ordinality w
          cross join lateral (select greatest((utc_now + w.delay) at time zone 'UTC', held[w.ordinality])) as due (at)
             on conflict do nothing;

@@ -16,15 +16,10 @@ declare
     expires pg_catalog.timestamptz;
     woken   pg_catalog.bool;
     token   pg_catalog.uuid;
-    origin  pg_catalog.int8;
 begin
     if max_age is not null then
         -- In the caller's time zone, a day may not have 24 hours.
         expires := (statement_timestamp() at time zone 'UTC' + max_age) at time zone 'UTC';
-    end if;
-    -- As a part of the insert, this would be prepared in every channel.
-    if postrider.is_urgent_mail(of_channel) then
-        origin := postrider.this_database();
     end if;
 
     if replaced_key is null then
@@ -32,7 +27,7 @@ begin
                (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent,
                 recorded_on)
         values (new_id, coalesce(event, new_id), of_channel, of_owner, of_subject, to_destination, new_payload, clock_timestamp(), expires,
-                new_metadata, trace, origin)
+                new_metadata, trace, case when postrider.is_urgent_mail(of_channel) then postrider.call_this_database() end)
      returning case when (select c.watched_until > statement_timestamp() + interval '1 second'
                             from postrider.channels c where c.name = of_channel) is not true
                     then postrider.wake_channel(of_channel) end into woken;
@@ -43,7 +38,8 @@ begin
                    (id, event_id, channel, owner, subject, destination, payload, ready_at, expires_at, metadata, traceparent,
                     dedup_key, dedup_after, recorded_on)
             values (new_id, coalesce(event, new_id), of_channel, of_owner, of_subject, to_destination, new_payload, clock_timestamp(), expires,
-                    new_metadata, trace, replaced_key, token, origin)
+                    new_metadata, trace, replaced_key, token,
+                    case when postrider.is_urgent_mail(of_channel) then postrider.call_this_database() end)
                 on conflict do nothing
          returning case when (select c.watched_until > statement_timestamp() + interval '1 second'
                                 from postrider.channels c where c.name = of_channel) is not true

@@ -200,7 +200,9 @@ async fn every_function_fixes_its_search_path_and_its_collation() {
     let exceptions = WITHOUT_OWN_PATH.map(|name| {
         [format!("{name} must begin with the check of its collation"), format!("{name} needs set search_path")]
     });
-    assert_eq!(texts(connection, &lacking).await.unwrap(), exceptions.concat());
+    // This one takes no text, and has only a name with its schema.
+    let without_text = vec!["call_this_database needs set search_path".to_owned()];
+    assert_eq!(texts(connection, &lacking).await.unwrap(), [without_text, exceptions.concat()].concat());
     let unqualified = format!(
         r"select p.proname || ': ' || variable
             from pg_proc p, string_to_table(substring(p.prosrc from '(?s)\ndeclare\n(.*?)\nbegin\n'), E'\n') as variable
