@@ -71,7 +71,7 @@ impl PrimaryTracker {
         })
     }
 
-    /// A name for each host of the URL, by which a database tells its own address from that of a copy.
+    /// A name for each host of the URL. A database stores these, so that a copy at another address is recognised.
     pub(crate) fn addresses(&self) -> Vec<String> {
         match &self.source_pool {
             Some(pool) => vec![name_address(&pool.connect_options())],

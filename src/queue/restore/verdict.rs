@@ -18,8 +18,8 @@ use super::mail::OldMail;
 
 /// A replica is silent after this time without a heartbeat.
 const SILENCE: Duration = Duration::from_secs(15);
-/// A process checks after each of its heartbeats, so this many take [`SILENCE`]. A clock would also count the time in
-/// which the database answered nobody.
+/// A process checks after each of its heartbeats, so this many take [`SILENCE`]. A clock would also count
+/// an outage of the database.
 const SILENT_CHECKS: u32 = 5;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
