@@ -48,6 +48,7 @@ fn main() {
         return part.play();
     }
     let settings = Settings::read();
+    process::raise_open_file_limit();
     // Use one thread, because the processes that it starts end with it.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(measure(&settings));
