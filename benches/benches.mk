@@ -22,7 +22,7 @@ figures: prerequisites
 	$(BENCH) --no-run
 	PATH="$$(scripts/find-postgres.sh):$$PATH" POSTRIDER_PG_DURABLE=yes POSTRIDER_BENCH_ONLY="$(TIMED_CASES)" \
 		POSTRIDER_BENCH_SCALE="$(SCALE)" POSTRIDER_BENCH_ROUNDS="$(ROUNDS)" \
-		scripts/with-postgres.sh $(BENCH) --quiet
+		POSTRIDER_BENCH_PROGRAM="$(abspath $(PROGRAM))" scripts/with-postgres.sh $(BENCH) --quiet
 
 ## Measure: Count the statements and buffers of each command, route and page on two sizes, and fail if they grow too much.
 ## ONLY=commands,routes chooses parts, SCALE=4 multiplies both sizes, and PROGRAM=FILE replaces the debug build.

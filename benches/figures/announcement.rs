@@ -3,11 +3,11 @@
 use std::time::{Duration, Instant};
 
 use crate::fixture::{Message, ServeFixture};
+use crate::program;
 use crate::report::Report;
 use crate::rows;
 use crate::settings::Settings;
 use crate::steady::{self, LONG_WARM_UP, Meter, SHORT_WARM_UP, Steady};
-use support::program;
 use support::{TempDirExt, temp_dir};
 
 const ADD_ACCOUNTS: &str = "

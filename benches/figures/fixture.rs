@@ -14,9 +14,10 @@ use tokio::time::{Instant, sleep};
 
 use crate::latency::Latency;
 use crate::process::{Moments, Process, now};
+use crate::program;
 use crate::receiver::{self, Kind, Listening};
 use crate::rows::{self, PAYLOAD};
-use support::program::{Serve, run};
+use support::program::Serve;
 use support::{TempDirExt, TestDatabase, temp_dir};
 
 const LOOPBACK: &str = "127.0.0.0/8";
@@ -66,8 +67,11 @@ impl ServeFixture {
         let (receiver, listening) = receiver::start().await;
         let (signing, key) = (scratch.arg("signing.pem"), scratch.arg("key"));
         let algorithm = if let Message::Logout(algorithm) = message { algorithm } else { SigningAlgorithm::Es256 };
-        run(&["keys", "generate", "--algorithm", &algorithm.to_string(), &signing]).await.ok();
-        run(&["keys", "generate-secret", &key]).await.ok();
+        program::run(&["keys", "generate", "--algorithm", &algorithm.to_string(), &signing]).await.ok();
+        program::run(&["keys", "generate-secret", &key]).await.ok();
+        // The database has this checkout's schema, and `PROGRAM` may need a newer one.
+        program::run(&["migrate", "--database-url", &database.url()]).await.ok();
+
         let flags = [
             ["--database-url", &database.url()],
             ["--issuer", "https://idp.example"],
@@ -99,8 +103,7 @@ impl ServeFixture {
     /// Starts a new `serve` on the same database. The receiver counts from zero again.
     pub async fn resume(&mut self) {
         let (): () = self.receiver.ask(&receiver::Order::Forget).await;
-        let flags: Vec<&str> = self.flags.iter().map(String::as_str).collect();
-        self.serve = Some(Serve::start(&self.scratch, &flags).await);
+        self.serve = Some(program::serve(&self.scratch, &self.flags).await);
     }
 
     /// Adds receivers, each with a URL of its own and its number as its name.

@@ -28,6 +28,7 @@ mod ordered;
 mod peer;
 mod pgbench;
 mod process;
+mod program;
 mod receiver;
 mod record;
 mod report;

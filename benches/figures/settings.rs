@@ -11,14 +11,18 @@ pub struct Settings {
     pub rounds: usize,
 }
 
+/// The value of a variable of `make bench`, unless it is empty.
+pub fn variable(name: &str) -> Option<String> {
+    env::var(format!("POSTRIDER_BENCH_{name}")).ok().filter(|value| !value.is_empty())
+}
+
 impl Settings {
     pub fn read() -> Self {
-        let set = |name: &str| env::var(format!("POSTRIDER_BENCH_{name}")).ok().filter(|value| !value.is_empty());
         let number = |name: &str, usual: f64| {
-            set(name).map_or(usual, |text| text.parse().unwrap_or_else(|_| panic!("{name}={text} is no number")))
+            variable(name).map_or(usual, |text| text.parse().unwrap_or_else(|_| panic!("{name}={text} is no number")))
         };
         Self {
-            only: set("ONLY").map(|names| names.split(',').map(str::to_owned).collect()).unwrap_or_default(),
+            only: variable("ONLY").map(|names| names.split(',').map(str::to_owned).collect()).unwrap_or_default(),
             scale: number("SCALE", 1.0),
             rounds: number("ROUNDS", 3.0) as usize,
         }
