@@ -1,15 +1,18 @@
 #!/usr/bin/env bash
-# scripts/install/bench-peers.sh [CASE,...]: installs what these cases of `make bench` need, or all of it without cases:
-# graphile-worker from npm in target/bench-peers, Valgrind, and a Python environment in target/bench-python.
+# scripts/install/bench-peers.sh [CASE,... [PEERS]]: installs what these cases of `make bench` need, or all of it
+# without cases: both peers in target/bench-peers, Valgrind, and a Python environment in target/bench-python.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . scripts/install/apt.sh
 
-folder=target/bench-peers chosen=${1:-}
+folder=target/bench-peers chosen=${1:-} peers=${2:-both}
 
 is_any_chosen() { [[ -z $chosen || ,$chosen, =~ ,($1), ]]; }
+is_peer_chosen() { [[ $peers == both || $peers == "$1" ]]; }
 
-if is_any_chosen 'many_slow|many_fast|one_endpoint|one_key|live|login|ten_silent|instructions'; then
+with_both_peers='many_slow|many_fast|one_endpoint|live|ten_silent'
+
+if is_any_chosen 'login|instructions' || { is_peer_chosen node && is_any_chosen "$with_both_peers|one_key"; }; then
     if ! command -v npm >/dev/null; then
         install nodejs npm || true
         if ! command -v npm >/dev/null; then
@@ -27,6 +30,10 @@ if is_any_chosen 'many_slow|many_fast|one_endpoint|one_key|live|login|ten_silent
     fi
     # Node.js finds the imported packages only from this folder.
     cp benches/peers/*.mjs "$folder/"
+fi
+
+if is_peer_chosen rust && is_any_chosen "$with_both_peers"; then
+    cargo build --release --locked --manifest-path benches/peers/rust/Cargo.toml --target-dir "$folder/rust"
 fi
 
 if is_any_chosen instructions; then

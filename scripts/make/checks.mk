@@ -12,6 +12,7 @@ lint-source: prerequisites
 	$(CARGO) fmt --all --check
 	$(CARGO) fmt --manifest-path fuzz/Cargo.toml --check
 	$(CARGO) fmt --manifest-path tests/drivers/Cargo.toml --check
+	$(CARGO) fmt --manifest-path benches/peers/rust/Cargo.toml --check
 	@# The engine must not depend on a database, HTTP or mail.
 	@if $(CARGO) tree $(CARGO_FLAGS) -p postrider-actors -e normal --prefix none | grep -E '^(sqlx|hyper|axum|rustls)'; then \
 		echo "postrider-actors must not depend on these" >&2; exit 1; fi
