@@ -11,17 +11,17 @@ CASES = $(subst $(COMMA), ,$(ONLY))
 COUNTED = counts instructions
 COUNTED_CASES = $(filter $(or $(CASES),$(COUNTED)),$(COUNTED))
 TIMED_CASES = $(subst $() ,$(COMMA),$(filter-out $(COUNTED),$(CASES)))
-## Measure: Compare with graphile-worker and bare SQL, for over half an hour. ONLY=live,one_key chooses cases, and ROUNDS=1
-## SCALE=0.1 is a quick look.
+## Measure: Compare with two job queues and bare SQL, for over half an hour. ONLY=live,one_key chooses cases, and
+## ROUNDS=1 SCALE=0.1 is a quick look. PEERS=node, rust or none leaves peers out, and PROGRAM=FILE replaces the program.
 bench: $(if $(ONLY),$(if $(TIMED_CASES),figures),figures)
 	@$(if $(COUNTED_CASES),$(MAKE) --no-print-directory --keep-going $(COUNTED_CASES) ONLY= SCALE=)
 
 ## Part of bench.
 figures: prerequisites
-	@scripts/install/bench-peers.sh "$(ONLY)"
+	@scripts/install/bench-peers.sh "$(ONLY)" "$(PEERS)"
 	$(BENCH) --no-run
 	PATH="$$(scripts/find-postgres.sh):$$PATH" POSTRIDER_PG_DURABLE=yes POSTRIDER_BENCH_ONLY="$(TIMED_CASES)" \
-		POSTRIDER_BENCH_SCALE="$(SCALE)" POSTRIDER_BENCH_ROUNDS="$(ROUNDS)" \
+		POSTRIDER_BENCH_SCALE="$(SCALE)" POSTRIDER_BENCH_ROUNDS="$(ROUNDS)" POSTRIDER_BENCH_PEERS="$(PEERS)" \
 		POSTRIDER_BENCH_PROGRAM="$(abspath $(PROGRAM))" scripts/with-postgres.sh $(BENCH) --quiet
 
 ## Measure: Count the statements and buffers of each command, route and page on two sizes, and fail if they grow too much.

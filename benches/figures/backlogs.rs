@@ -1,15 +1,16 @@
-//! Measures the steady rate at which `serve` and the peer send a backlog of webhooks. Postrider has its defaults and a
-//! week of history. The peer keeps none.
+//! Measures the steady rate at which `serve` and the peers send a backlog of webhooks. Postrider has its defaults and a
+//! week of history. The peers keep none.
 
 use std::time::Duration;
 
 use crate::fixture::{Message, ServeFixture};
-use crate::peer::{JOBS, Order, Peer, Sending};
+use crate::leads::{Comparison, Goals, PeerRuns};
+use crate::peer::{Language, Order, Peer, Sending};
 use crate::receiver::{self, ENDPOINTS, Kind};
 use crate::report::Report;
 use crate::rows;
 use crate::settings::Settings;
-use crate::steady::{self, LONG_WARM_UP, Meter, PEERS_WARM_UP, SHORT_WARM_UP, Steady};
+use crate::steady::{self, LONG_WARM_UP, Meter, SHORT_WARM_UP, Steady};
 
 pub struct Load {
     pub case: &'static str,
@@ -19,9 +20,20 @@ pub struct Load {
     /// Enough webhooks for the warm-up and the measurement on two cores.
     backlog: i64,
     warm_up: Duration,
-    /// The peer is measured with each of these concurrencies.
-    peer_jobs: &'static [usize],
+    peers: &'static [PeerLoad],
+    rate_goals: Goals,
+    cpu_goals: Goals,
 }
+
+struct PeerLoad {
+    language: Language,
+    /// The number of jobs at once.
+    jobs: usize,
+    backlog: i64,
+}
+
+/// The most requests that Postrider sends to one endpoint at once.
+const MAX_REQUESTS_TO_ONE_ENDPOINT: usize = 384;
 
 pub const LOADS: [Load; 4] = [
     Load {
@@ -29,29 +41,42 @@ pub const LOADS: [Load; 4] = [
         endpoints: ENDPOINTS,
         kind: Kind::Slow,
         is_ordered: false,
-        backlog: 58_000,
+        backlog: 120_000,
         warm_up: LONG_WARM_UP,
-        // Postrider has as many slots.
-        peer_jobs: &[768],
+        peers: &[
+            PeerLoad { language: Language::Node, jobs: 1_280, backlog: 150_000 },
+            PeerLoad { language: Language::Rust, jobs: 1_280, backlog: 150_000 },
+        ],
+        rate_goals: Goals { node: Some(1.6), rust: Some(1.0) },
+        cpu_goals: Goals { node: Some(1.3), rust: None },
     },
     Load {
         case: "many_fast",
         endpoints: ENDPOINTS,
         kind: Kind::Fast,
         is_ordered: false,
-        backlog: 100_000,
+        backlog: 130_000,
         warm_up: LONG_WARM_UP,
-        peer_jobs: &[JOBS],
+        peers: &[
+            PeerLoad { language: Language::Node, jobs: 256, backlog: 180_000 },
+            PeerLoad { language: Language::Rust, jobs: 256, backlog: 180_000 },
+        ],
+        rate_goals: Goals { node: Some(1.7), rust: Some(1.0) },
+        cpu_goals: Goals { node: Some(1.3), rust: None },
     },
     Load {
         case: "one_endpoint",
         endpoints: 1,
         kind: Kind::Slow,
         is_ordered: false,
-        backlog: 40_000,
+        backlog: 25_000,
         warm_up: SHORT_WARM_UP,
-        // Postrider gives a receiver over 64 attempts only while its latency stays flat. The peer has no such rule.
-        peer_jobs: &[JOBS, 64],
+        peers: &[
+            PeerLoad { language: Language::Node, jobs: MAX_REQUESTS_TO_ONE_ENDPOINT, backlog: 25_000 },
+            PeerLoad { language: Language::Rust, jobs: MAX_REQUESTS_TO_ONE_ENDPOINT, backlog: 25_000 },
+        ],
+        rate_goals: Goals { node: Some(1.0), rust: Some(1.0) },
+        cpu_goals: Goals::NONE,
     },
     Load {
         case: "one_key",
@@ -60,7 +85,9 @@ pub const LOADS: [Load; 4] = [
         is_ordered: true,
         backlog: 10_000,
         warm_up: SHORT_WARM_UP,
-        peer_jobs: &[1],
+        peers: &[PeerLoad { language: Language::Node, jobs: 1, backlog: 10_000 }],
+        rate_goals: Goals::NONE,
+        cpu_goals: Goals::NONE,
     },
 ];
 
@@ -70,24 +97,25 @@ impl Load {
         let mut site = ServeFixture::after_a_week(Message::Webhook).await;
         site.add(0..self.endpoints, self.kind, self.is_ordered).await;
         site.stop().await;
+
+        let peers: Vec<&PeerLoad> = self.peers.iter().filter(|peer| settings.peers.contains(&peer.language)).collect();
         let mut ours = Vec::new();
-        let mut theirs: Vec<Vec<Steady>> = self.peer_jobs.iter().map(|_| Vec::new()).collect();
+        let mut theirs: Vec<_> = peers.iter().map(|peer| PeerRuns::new(peer.language)).collect();
         for _ in 0..settings.rounds {
-            // This comes first, so that no autovacuum of Postrider's tables counts against the peer.
+            // This comes first, so that no autovacuum of Postrider's tables counts against a peer.
             self.fill_up(&site, backlog).await;
-            for (jobs, runs) in self.peer_jobs.iter().zip(&mut theirs) {
-                runs.push(self.peer(*jobs, backlog).await);
+            for (peer, results) in peers.iter().zip(&mut theirs) {
+                results.runs.push(self.peer(peer, settings.rows(peer.backlog)).await);
             }
             ours.push(self.postrider(&mut site, backlog).await);
         }
+
         report
             .add(self.case, "Postrider: webhooks that needed a retry", "", &[rows::retried(&site.database).await])
             .at_most(0.0);
         site.end().await;
-        steady::add(report, self.case, "Postrider", &ours);
-        for (jobs, runs) in self.peer_jobs.iter().zip(&theirs) {
-            steady::compare(report, self.case, &format!("peer with {jobs} at once"), &ours, runs);
-        }
+        let comparison = Comparison { case: self.case, ours: &ours, theirs: &theirs };
+        steady::compare(report, &comparison, self.rate_goals, self.cpu_goals);
     }
 
     /// Replaces the webhooks that the last round has sent, and vacuums.
@@ -113,21 +141,21 @@ impl Load {
         steady
     }
 
-    async fn peer(&self, jobs: usize, backlog: i64) -> Steady {
-        let warm_up = if self.endpoints > 1 { PEERS_WARM_UP } else { self.warm_up };
-        // The longer warm-up needs a longer backlog.
-        let backlog = if self.endpoints > 1 { backlog * 2 } else { backlog };
+    async fn peer(&self, load: &PeerLoad, backlog: i64) -> Steady {
         let sending = Sending {
+            language: load.language,
             endpoints: self.endpoints,
             kind: self.kind,
-            jobs,
+            jobs: load.jobs,
             is_ordered: self.is_ordered,
             ..Sending::default()
         };
         let mut peer = Peer::prepare(sending).await;
         peer.order(Order::Fill(backlog)).await;
         rows::settle(&mut peer.database.connect().await).await;
+
         peer.order(Order::Work).await;
+        let warm_up = if self.endpoints > 1 { steady::long_warm_up_of(load.language) } else { self.warm_up };
         let meter = Meter { database: &peer.database, sender: peer.id(), warm_up, backlog: Some(backlog) };
         let steady = meter.measure(async || receiver::count_accepted(&mut peer.receiver).await).await;
         peer.end().await;

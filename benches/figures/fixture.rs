@@ -154,21 +154,12 @@ impl ServeFixture {
     /// The time from the host's call to the answer of a fast receiver, at 50 messages a second. For mail it ends when that
     /// answer is recorded.
     pub async fn latency(&mut self, receivers: Range<i64>, count: usize) -> Latency {
-        self.record_at_pace(receivers, count).await;
-        self.latency_of_recorded(count).await
-    }
-
-    /// Records each message in a transaction of its own, to `receivers` in turns.
-    pub async fn record_at_pace(&self, receivers: Range<i64>, count: usize) {
         let mut pace = tokio::time::interval(PACE);
         for receiver in receivers.cycle().take(count) {
             pace.tick().await;
             self.record(receiver..receiver + 1, 1).await;
         }
-    }
 
-    /// Like [`ServeFixture::latency`], for messages that are already recorded. `count` of them must succeed.
-    pub async fn latency_of_recorded(&mut self, count: usize) -> Latency {
         self.until(&format!("count(*) = {count} from {SUCCESSES}")).await;
         let answered = match self.message {
             Message::Mail => self.moments("status_since").await,

@@ -1,17 +1,18 @@
-//! Measures eight hosts that record one webhook in each transaction, while `serve` or the peer sends on the same cores.
+//! Measures eight hosts that record one webhook in each transaction, while `serve` or a peer sends on the same cores.
 
 use std::time::Duration;
 
 use crate::fixture::{Message, ServeFixture};
+use crate::leads::{Comparison, Goals, PeerRuns};
 use crate::login::{SEND_WEBHOOK, SESSIONS, TOUCH_SESSION, WEBHOOK_JOB, add_job, create_sessions};
-use crate::peer::{JOBS, Peer};
+use crate::peer::{Language, Peer, Sending};
 use crate::pgbench::{self, Until};
 use crate::process::Process;
 use crate::receiver::{self, ENDPOINTS, Kind};
 use crate::report::Report;
 use crate::rows;
 use crate::settings::Settings;
-use crate::steady::{self, LONG_WARM_UP, Meter, PEERS_WARM_UP, Steady};
+use crate::steady::{self, LONG_WARM_UP, Meter, Steady};
 use support::TestDatabase;
 
 const HOSTS: usize = 8;
@@ -24,15 +25,15 @@ pub async fn run(settings: &Settings, report: &mut Report) {
     site.stop().await;
     create_sessions(&mut site.database.connect().await).await;
     let mut ours = Vec::new();
-    let mut theirs = Vec::new();
+    let mut theirs: Vec<_> = settings.peers.iter().copied().map(PeerRuns::new).collect();
+
     for _ in 0..settings.rounds {
-        // This comes first, so that no autovacuum of Postrider's tables counts against the peer.
+        // This comes first, so that no autovacuum of Postrider's tables counts against a peer.
         rows::settle(&mut site.database.connect().await).await;
 
-        let mut peer = Peer::start(GATHER).await;
-        create_sessions(&mut peer.database.connect().await).await;
-        theirs.push(measure(&peer.database, peer.id(), &mut peer.receiver, &add_job(WEBHOOK_JOB), PEERS_WARM_UP).await);
-        peer.end().await;
+        for peer in &mut theirs {
+            peer.runs.push(measure_peer(peer.language).await);
+        }
 
         site.resume().await;
         ours.push(measure(&site.database, site.serve().id(), &mut site.receiver, SEND_WEBHOOK, LONG_WARM_UP).await);
@@ -40,12 +41,27 @@ pub async fn run(settings: &Settings, report: &mut Report) {
         site.until_all_are_sent().await;
         site.stop().await;
     }
+
     report
         .add("live", "Postrider: webhooks that needed a retry", "", &[rows::retried(&site.database).await])
         .at_most(0.0);
     site.end().await;
-    steady::add(report, "live", "Postrider", &ours);
-    steady::compare(report, "live", &format!("peer with {JOBS} at once"), &ours, &theirs);
+    let comparison = Comparison { case: "live", ours: &ours, theirs: &theirs };
+    steady::compare(report, &comparison, Goals { node: Some(1.2), rust: Some(1.0) }, Goals::NONE);
+}
+
+async fn measure_peer(language: Language) -> Steady {
+    let jobs = match language {
+        Language::Node => 256,
+        Language::Rust => 64,
+    };
+    let mut peer = Peer::start(Sending { language, jobs, gather: GATHER, ..Sending::default() }).await;
+    create_sessions(&mut peer.database.connect().await).await;
+
+    let warm_up = steady::long_warm_up_of(language);
+    let steady = measure(&peer.database, peer.id(), &mut peer.receiver, &add_job(WEBHOOK_JOB), warm_up).await;
+    peer.end().await;
+    steady
 }
 
 async fn measure(

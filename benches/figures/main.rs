@@ -19,6 +19,7 @@ mod growth;
 mod healing;
 mod hosting;
 mod latency;
+mod leads;
 mod live;
 mod login;
 mod mass_logout;

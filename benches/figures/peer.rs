@@ -1,5 +1,6 @@
-//! The webhook sender on graphile-worker, running beside a receiver of its own. See benches/peers.
+//! A webhook sender on another job queue, running beside a receiver of its own. See benches/peers.
 
+use std::fmt;
 use std::path::Path;
 use std::time::Duration;
 
@@ -13,18 +14,32 @@ use crate::receiver::{self, ENDPOINTS, Kind, Listening};
 use crate::rows::PAYLOAD;
 use support::TestDatabase;
 
-/// The peer's jobs at once for endpoints that answer at once. More of them slow it down.
-pub const JOBS: usize = 256;
 /// Otherwise `add_job` plans its statement at each call, which doubles its cost.
 pub const KEEP_PLANS: &str = "set plan_cache_mode = force_generic_plan";
 
+/// The two peers. They have the same tables and SQL functions, so a host adds a job for both in the same way.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Language {
+    /// graphile-worker from npm.
+    Node,
+    /// graphile_worker from crates.io.
+    Rust,
+}
+
+impl fmt::Display for Language {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{self:?} peer")
+    }
+}
+
 pub struct Sending {
+    pub language: Language,
     /// Jobs without a `url` go to this many endpoints in turns.
     pub endpoints: i64,
     pub kind: Kind,
     /// The number of jobs at once.
     pub jobs: usize,
-    /// The jobs of [`Order::Fill`] share a named queue, so they run one at a time.
+    /// The jobs of [`Order::Fill`] share a named queue, so they run one at a time. Only the Node peer has this.
     pub is_ordered: bool,
     /// The time for which fetches and completions are gathered.
     pub gather: Duration,
@@ -32,7 +47,14 @@ pub struct Sending {
 
 impl Default for Sending {
     fn default() -> Self {
-        Self { endpoints: ENDPOINTS, kind: Kind::Fast, jobs: JOBS, is_ordered: false, gather: Duration::ZERO }
+        Self {
+            language: Language::Node,
+            endpoints: ENDPOINTS,
+            kind: Kind::Fast,
+            jobs: 256,
+            is_ordered: false,
+            gather: Duration::ZERO,
+        }
     }
 }
 
@@ -60,23 +82,33 @@ impl Peer {
         let settings = json!({
             "connectionString": database.url(),
             "nameServer": listening.name_server,
+            "roots": listening.roots,
             "payload": PAYLOAD,
             "urls": urls,
             "jobs": sending.jobs,
             "isOrdered": sending.is_ordered,
             "gatherMs": sending.gather.as_millis(),
         });
-        let mut node = Command::new("node");
-        node.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("target/bench-peers/graphile-worker.mjs"));
-        node.arg(settings.to_string()).env("NODE_ENV", "production").env("NODE_EXTRA_CA_CERTS", &listening.roots);
-        let mut sender = Process::start(node);
+
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/bench-peers");
+        let mut command = match sending.language {
+            Language::Node => {
+                let mut node = Command::new("node");
+                node.arg(folder.join("graphile-worker.mjs"));
+                node.env("NODE_ENV", "production").env("NODE_EXTRA_CA_CERTS", &listening.roots);
+                node
+            }
+            Language::Rust => Command::new(folder.join("rust/release/rust-peer")),
+        };
+        command.arg(settings.to_string());
+        let mut sender = Process::start(command);
         let (): () = sender.hear().await;
         Self { database, receiver, listening, sender }
     }
 
     /// Starts a sender for the jobs that hosts add.
-    pub async fn start(gather: Duration) -> Self {
-        let mut peer = Self::prepare(Sending { gather, ..Sending::default() }).await;
+    pub async fn start(sending: Sending) -> Self {
+        let mut peer = Self::prepare(sending).await;
         // A plan that is made for the empty table would read all jobs at each call.
         let by_index =
             ["set enable_seqscan = off", "set enable_hashjoin = off", "set enable_mergejoin = off", "set jit = off"];

@@ -13,7 +13,7 @@ pub struct Report {
     figures: Vec<Figure>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Clone, Serialize)]
 pub struct Figure {
     pub case: &'static str,
     pub name: String,

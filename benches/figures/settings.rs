@@ -2,6 +2,8 @@
 
 use std::env;
 
+use crate::peer::Language;
+
 pub struct Settings {
     /// The names of the cases to run. Empty runs all.
     only: Vec<String>,
@@ -9,6 +11,8 @@ pub struct Settings {
     scale: f64,
     /// How often each figure is measured.
     pub rounds: usize,
+    /// The peers that Postrider is compared with.
+    pub peers: Vec<Language>,
 }
 
 /// The value of a variable of `make bench`, unless it is empty.
@@ -21,10 +25,22 @@ impl Settings {
         let number = |name: &str, usual: f64| {
             variable(name).map_or(usual, |text| text.parse().unwrap_or_else(|_| panic!("{name}={text} is no number")))
         };
+        let peers = match variable("PEERS").as_deref() {
+            None | Some("both") => vec![Language::Node, Language::Rust],
+            Some("node") => vec![Language::Node],
+            Some("rust") => vec![Language::Rust],
+            Some("none") => Vec::new(),
+            Some(unknown) => {
+                eprintln!("PEERS={unknown}: there is no such choice; there are both, node, rust, none");
+                std::process::exit(2);
+            }
+        };
+
         Self {
             only: variable("ONLY").map(|names| names.split(',').map(str::to_owned).collect()).unwrap_or_default(),
             scale: number("SCALE", 1.0),
             rounds: number("ROUNDS", 3.0) as usize,
+            peers,
         }
     }
 
