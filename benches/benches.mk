@@ -31,13 +31,12 @@ counts: prerequisites
 	@PYTHONPATH=benches:benches/capacity POSTRIDER_PG_STATEMENTS=yes $(WITH_POSTGRES) python3 -B benches/counts/run.py \
 		$(or $(PROGRAM),$(DEMO_PROGRAM)) $(if $(ONLY),--only $(ONLY)) $(if $(SCALE),--scale $(SCALE))
 
-## Measure: Count PostgreSQL's instructions for recording and sending, and fail above their bounds. The machine may be busy.
-## ONLY=webhook,logout chooses rows, and PROGRAM=FILE replaces the debug build.
-instructions: prerequisites
+## Measure: Count the instructions of PostgreSQL and of `serve`, and fail above their bounds. The machine may be busy.
+## ONLY=webhook,logout chooses rows, PROGRAM=FILE replaces the release build, and PROFILES=FOLDER keeps those of `serve`.
+instructions: measured-program
 	@scripts/install/bench-peers.sh instructions
-	$(if $(PROGRAM),,$(BUILD_PROGRAM))
 	@PYTHONPATH=benches:benches/capacity:packaging/python target/bench-python/bin/python benches/instructions/run.py \
-		$(or $(PROGRAM),$(DEMO_PROGRAM)) $(if $(ONLY),--only $(ONLY))
+		$(MEASURED) $(if $(ONLY),--only $(ONLY)) $(if $(PROFILES),--profiles $(PROFILES))
 
 # The other benchmarks of benches/README.md measure the release program. PROGRAM=FILE measures one that is already built.
 MEASURED = $(or $(PROGRAM),target/release/postrider)

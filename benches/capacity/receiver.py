@@ -37,7 +37,9 @@ def raise_priority() -> None:
 class Receiver:
     def __init__(self, folder: Path, on_request: Callable[[bytes], None] = lambda _: None) -> None:
         self.roots, key = folder / "receiver.pem", folder / "receiver.key"
+        self.answer_seconds = ANSWER_SECONDS
         self.requests = 0
+        self.connections = 0
         # The longest delay of a response or another timer, in seconds.
         self.max_lag = 0.0
         self._on_request = on_request
@@ -49,7 +51,7 @@ class Receiver:
         subprocess.run(command, check=True, capture_output=True)
         self._tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         self._tls.load_cert_chain(self.roots, key)
-        # Postrider resumes no sessions.
+        # Each connection pays for a whole handshake, as at a server that resumes no sessions.
         self._tls.num_tickets = 0
 
         # Four replicas open more connections than the usual limit of 1,024 files allows.
@@ -84,6 +86,7 @@ class Receiver:
         with suppress(BlockingIOError, ConnectionError):
             while True:
                 plain, _ = self._listener.accept()
+                self.connections += 1
                 plain.setblocking(False)
                 plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 # The client may have left already.
@@ -108,7 +111,7 @@ class Receiver:
         if head and len(request) >= head.end() + int(head[1]):
             self._on_request(bytes(request))
             request.clear()
-            self._due_responses.append((time.monotonic() + ANSWER_SECONDS, connection))
+            self._due_responses.append((time.monotonic() + self.answer_seconds, connection))
 
     def _respond(self) -> None:
         while self._due_responses:

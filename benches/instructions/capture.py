@@ -68,7 +68,8 @@ class Replica:
 
     def _capture_claim(self, kind: str, size: int) -> tuple[Claim, Delivery]:
         """Tries again if a poll or a busy machine has made the claim take an unusual way."""
-        needs_find = kind != "mail"
+        # The notification of a lone webhook names its endpoint.
+        needs_find = kind == "ordered" or (kind == "webhook" and size > 1)
         for _ in range(MAX_TRIES):
             deliveries = self._send(kind, size)
             claim = claim_of(deliveries, list(self.tap.statements))

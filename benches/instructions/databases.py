@@ -27,7 +27,6 @@ def run_command(*command: str | Path, env: dict[str, str] | None = None) -> None
 
 def create_databases(postgres: Postgres, program: Path, receiver_url: str) -> None:
     with postgres.connect("postgres", SUPERUSER) as admin:
-        admin.execute(f"create role {HOST_ROLE} login")
         for database in (OURS, PEER):
             admin.execute(f"create database {database} owner {HOST_ROLE}")
         # The peer is at its best with kept plans: by default, PostgreSQL plans a statement of add_job at each call.

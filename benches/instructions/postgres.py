@@ -40,6 +40,8 @@ class Postgres:
         flags = [f"--username={SUPERUSER}", "--auth=trust", "--encoding=UTF8", "--locale=C", "--no-sync"]
         command = [str(self._binaries / "initdb"), "--pgdata=data", *flags]
         subprocess.run(command, check=True, stdout=subprocess.DEVNULL, timeout=TIMEOUT_SECONDS, **self._process_options)
+        with self.running(), self.connect("postgres", SUPERUSER) as admin:
+            admin.execute(f"create role {HOST_ROLE} login")
 
     def version(self) -> str:
         return subprocess.check_output([self._binaries / "postgres", "--version"], text=True).strip()

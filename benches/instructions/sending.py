@@ -81,7 +81,7 @@ def outcome_for(leases: list[tuple[UUID, UUID]], statements: Statements) -> list
 
 
 def count_sending(postgres: Postgres, host: Connection, kind: str, size: int, statements: Statements) -> dict[str, int]:
-    """The counts have the keys `claim` and `outcome`, and `find` if the channel's owners take turns."""
+    """The counts have the keys `claim` and `outcome`, and `find` if a search for the owners came first."""
     claim = statements.single if size == 1 else statements.batch
     find = claim.find
     counts = defaultdict(list)
