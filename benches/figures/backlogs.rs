@@ -44,8 +44,8 @@ pub const LOADS: [Load; 4] = [
         backlog: 120_000,
         warm_up: LONG_WARM_UP,
         peers: &[
-            PeerLoad { language: Language::Node, jobs: 1_280, backlog: 150_000 },
-            PeerLoad { language: Language::Rust, jobs: 1_280, backlog: 150_000 },
+            PeerLoad { language: Language::Node, jobs: 768, backlog: 120_000 },
+            PeerLoad { language: Language::Rust, jobs: 2_048, backlog: 180_000 },
         ],
         rate_goals: Goals { node: Some(1.6), rust: Some(1.0) },
         cpu_goals: Goals { node: Some(1.3), rust: None },

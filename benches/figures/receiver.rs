@@ -122,6 +122,8 @@ pub async fn run() {
     let ca = Ca::new();
     let mut tls = ca.certify(&[&format!("*.{DOMAIN}")]).server_config();
     tls.alpn_protocols = vec![b"http/1.1".to_vec()];
+    // As nginx, Go and Node.js do. By default, rustls would keep 256 sessions for all endpoints together.
+    tls.ticketer = rustls::crypto::aws_lc_rs::Ticketer::new().unwrap();
     let (tls, state) = (TlsAcceptor::from(Arc::new(tls)), Arc::new(State::default()));
     let open = |_| {
         let socket = TcpSocket::new_v4().unwrap();

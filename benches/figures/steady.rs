@@ -14,7 +14,7 @@ use support::{TestDatabase, eventually};
 
 /// The measured time.
 pub const TIME: Duration = Duration::from_secs(3);
-/// The warm-up for 200 endpoints, which need some 800 TLS handshakes.
+/// The warm-up for 200 endpoints, which need up to 2,000 TLS handshakes.
 pub const LONG_WARM_UP: Duration = Duration::from_secs(4);
 /// The warm-up for a single receiver.
 pub const SHORT_WARM_UP: Duration = Duration::from_secs(2);
