@@ -5,15 +5,22 @@
 //! depend on the backlog's size.
 
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use postrider_actors::ChannelName;
 use sqlx::postgres::PgRow;
 use sqlx::{FromRow, PgConnection, Row};
 
-use crate::queue::rows::to_unsigned;
+use crate::queue::rows::{interval, to_unsigned};
 use crate::queue::scheduler::{ChannelFacts, DueOwner, NewestDueOwners, QueuePosition, SEARCH_LIMIT};
 use crate::queue::sql::{is_paced, is_ready};
+
+/// A delivery that is ready later than this is a reminder. Retries come sooner.
+const REMINDER_DELAY: Duration = Duration::from_secs(6 * 3600);
+/// A sweep visits so many owners that have only a few reminders, and then lets the index skip all further reminders.
+/// That reads each of their entries, which costs less than a visit unless an owner has dozens.
+const MAX_REMINDER_VISITS: i32 = 50;
 
 /// `find.sql` for a channel without lanes, and without a limit on bodies.
 static PLAIN_FIND_SQL: LazyLock<String> = LazyLock::new(|| format!(include_str!("find.sql"), in_full = false));
@@ -58,7 +65,8 @@ fn read_newest_due(rows: &[PgRow]) -> Result<NewestDueOwners, sqlx::Error> {
 }
 
 /// Visits the owners with ready deliveries whose names follow `after` (`$2`), in that order. `$3` limits the owners,
-/// and `$4` is `max_body_bytes`. Returns the owners with a due delivery, and the last owner visited if more may follow.
+/// `$4` is `max_body_bytes`, `$5` is [`MAX_REMINDER_VISITS`], and `$6` is [`REMINDER_DELAY`]. Returns the owners with a
+/// due delivery, and the last owner visited if more may follow.
 pub(in crate::queue) async fn sweep_owners(
     connection: &mut PgConnection,
     channel: &ChannelName,
@@ -66,17 +74,25 @@ pub(in crate::queue) async fn sweep_owners(
     max_body_bytes: Option<i32>,
 ) -> Result<(Vec<DueOwner>, Option<String>), sqlx::Error> {
     let sweep = sqlx::query_as(concat!(
-        "with recursive step (owner, ready_at) as (
-             select $2::text, null::timestamptz
+        "with recursive step (owner, ready_at, reminders) as (
+             select $2::text, null::timestamptz, 0
               union all
-             select next.owner, next.ready_at
+             select next.owner, next.ready_at,
+                    step.reminders + (next.ready_at > statement_timestamp() + $6 and (
+                        select true from postrider.deliveries d
+                         where ",
+        is_ready!(),
+        r#" and d.channel = $1 and d.owner collate "C" = next.owner
+                         order by d.ready_at offset 20 limit 1) is null)::integer
                from step
               cross join lateral (
                     select d.owner, d.ready_at
                       from postrider.deliveries d
-                     where ",
+                     where "#,
         is_ready!(),
         r#" and d.channel = $1 and d.owner collate "C" > step.owner
+                       and d.ready_at <= case when step.reminders < $5 then 'infinity'
+                                              else statement_timestamp() + $6 end
                        and (d.claim_token is null or d.due_at <= statement_timestamp())
                        and ($4::integer is null or (select octet_length(b.content) > $4 from postrider.bodies b
                                                      where b.id = d.event_id) is not true)
@@ -92,6 +108,8 @@ pub(in crate::queue) async fn sweep_owners(
         .bind(after)
         .bind(SEARCH_LIMIT as i64)
         .bind(max_body_bytes)
+        .bind(MAX_REMINDER_VISITS)
+        .bind(interval(REMINDER_DELAY))
         .fetch_all(connection)
         .await?;
 
