@@ -28,7 +28,9 @@ pub use self::restore::RELEASE_RESTORED_COMMAND;
 pub(crate) use self::restore::{
     RESTORE_HOLD_AUTHOR, RESTORED_MESSAGE, URGENT_MAIL_CHANNEL, describe_restore, restore_advice,
 };
-pub(crate) use self::rule::{DeliveryGroup, DeliveryState, Finding, MAX_NORMAL_REPLY_TIME, OwnerRestrictions};
+pub(crate) use self::rule::{
+    DeliveryGroup, DeliveryState, Finding, KnownDiagnoses, MAX_NORMAL_REPLY_TIME, OwnerRestrictions,
+};
 pub(crate) use self::serving::{CANNOT_SEND_MESSAGE, SEND_OFF_FLAG, UnservedCause, with_variables};
 pub use self::serving::{UnservedChannel, how_to_serve};
 #[cfg(any(feature = "embed", feature = "http"))]
@@ -313,9 +315,11 @@ impl Diagnosis {
 
 /// Makes a sentence of a clause.
 pub(crate) fn to_sentence(clause: &str) -> String {
-    let mut letters = clause.chars();
-    let first = letters.next().map(|first| first.to_ascii_uppercase());
-    first.into_iter().chain(letters).chain(['.']).collect()
+    let mut sentence = [clause, "."].concat();
+    if let Some(first) = sentence.get_mut(..1) {
+        first.make_ascii_uppercase();
+    }
+    sentence
 }
 
 impl DeliverySituation {

@@ -199,11 +199,36 @@ pub(crate) struct Finding {
     pub(crate) restrictions: OwnerRestrictions,
     pub(crate) situation: DeliverySituation,
     pub(crate) diagnosis: Diagnosis,
+    /// The cause by the situation alone.
+    pub(crate) plain_cause: String,
+}
+
+/// The diagnoses of the latest situations. Thousands of receivers can have the same few, and wording one is slow.
+#[derive(Debug, Default)]
+pub(crate) struct KnownDiagnoses(Vec<(DeliverySituation, String, Diagnosis)>);
+
+impl KnownDiagnoses {
+    const MAX_COUNT: usize = 32;
+
+    fn diagnose(&mut self, situation: &DeliverySituation, channel: &str) -> &Diagnosis {
+        let position = self.0.iter().position(|(known, of_channel, _)| known == situation && of_channel == channel);
+        if position.is_none() {
+            self.0.truncate(Self::MAX_COUNT - 1);
+            self.0.insert(0, (situation.clone(), channel.to_owned(), situation.diagnose(channel)));
+        }
+        let (.., diagnosis) = &self.0[position.unwrap_or(0)];
+        diagnosis
+    }
 }
 
 impl Finding {
     /// `stoppage` is the reason why nothing is attempted in the whole channel, if there is one.
-    pub(crate) fn new(group: DeliveryGroup, restrictions: OwnerRestrictions, stoppage: Option<DelayCause>) -> Self {
+    pub(crate) fn new(
+        group: DeliveryGroup,
+        restrictions: OwnerRestrictions,
+        stoppage: Option<DelayCause>,
+        known: &mut KnownDiagnoses,
+    ) -> Self {
         let fault = group.fault.clone();
         let situation = match group.status {
             DeliveryState::Succeeded if fault.error.is_empty() => DeliverySituation::Delivered,
@@ -223,7 +248,8 @@ impl Finding {
             DeliveryState::Pending => classify_pending(&group, &restrictions, stoppage),
         };
 
-        let mut diagnosis = situation.diagnose(&group.channel);
+        let plain = known.diagnose(&situation, &group.channel);
+        let mut diagnosis = plain.clone();
         if group.status == DeliveryState::Failed {
             let root_cause = group.root_cause();
             if root_cause.error != group.fault.error {
@@ -237,7 +263,7 @@ impl Finding {
                 diagnosis = diagnosis.with_remedy_note("A retry waits until the hold is released.");
             }
         }
-        Self { diagnosis, group, restrictions, situation }
+        Self { plain_cause: plain.cause.clone(), diagnosis, group, restrictions, situation }
     }
 }
 

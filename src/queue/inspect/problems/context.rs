@@ -8,8 +8,8 @@ use sqlx::PgConnection;
 
 use super::restraints::read_restraints;
 use crate::model::diagnosis::{
-    CANNOT_SEND_MESSAGE, DelayCause, DeliveryGroup, Finding, LOGIN_CRITICAL_CHANNELS, OwnerRestrictions,
-    RecentSuccesses, UnservedCause, UnservedChannel,
+    CANNOT_SEND_MESSAGE, DelayCause, DeliveryGroup, Finding, KnownDiagnoses, LOGIN_CRITICAL_CHANNELS,
+    OwnerRestrictions, RecentSuccesses, UnservedCause, UnservedChannel,
 };
 use crate::queue::inspect::channels::channels_with_rows;
 use crate::queue::replicas::report::{ChannelActorHealth, ReplicaReport, replica_reports};
@@ -156,13 +156,14 @@ impl DiagnosisContext {
             Some((channel.clone(), obstacle?))
         };
         let stoppages: HashMap<_, _> = self.channels.iter().filter_map(stoppage).collect();
+        let mut known = KnownDiagnoses::default();
         let finding = |facts: DeliveryGroup| {
             let restraint = match facts.is_set_aside {
                 true => OwnerRestrictions::restored(self.restored_at()),
                 false => restraints.get(&(facts.channel.clone(), facts.owner.clone())).cloned().unwrap_or_default(),
             };
             let stoppage = stoppages.get(&facts.channel).cloned();
-            Finding::new(facts, restraint, stoppage)
+            Finding::new(facts, restraint, stoppage, &mut known)
         };
         Ok(facts.into_iter().map(finding).collect())
     }

@@ -129,6 +129,19 @@ impl Problem {
         deliveries: i64,
         since: DateTime<Utc>,
     ) -> Self {
+        let diagnosis = situation.diagnose(channel);
+        Self::diagnosed(channel, owner, situation, deliveries, since, diagnosis.cause.clone(), diagnosis)
+    }
+
+    fn diagnosed(
+        channel: &str,
+        owner: Option<String>,
+        situation: &DeliverySituation,
+        deliveries: i64,
+        since: DateTime<Utc>,
+        cause: String,
+        diagnosis: Diagnosis,
+    ) -> Self {
         let (state, error) = match situation {
             DeliverySituation::Failed(fault) => (ProblemState::Failed, Some(fault)),
             DeliverySituation::Retrying(fault) if fault.is_receiver_paused() => (ProblemState::Paused, Some(fault)),
@@ -143,7 +156,6 @@ impl Problem {
             _ => (ProblemState::Late, None),
         };
 
-        let diagnosis = situation.diagnose(channel);
         Self {
             channel: channel.to_owned(),
             state,
@@ -152,7 +164,7 @@ impl Problem {
             receiver: None,
             held_customer: None,
             error: error.map(|fault| fault.error.clone()),
-            cause: diagnosis.cause.clone(),
+            cause,
             cause_codes: error.iter().map(|fault| fault.cause.as_deref().unwrap_or("none").to_owned()).collect(),
             deliveries: deliveries.unsigned_abs(),
             blocked: 0,
@@ -169,7 +181,7 @@ impl Problem {
 
     /// `None` if the deliveries have no problem, or if a hold or the head of their key counts them.
     pub(super) fn from_finding(
-        Finding { group: facts, restrictions: restraint, situation, diagnosis }: Finding,
+        Finding { group: facts, restrictions: restraint, situation, diagnosis, plain_cause }: Finding,
     ) -> Option<Self> {
         let obsolete = facts.count_obsolete().unsigned_abs();
         let counts = facts.counts;
@@ -189,12 +201,19 @@ impl Problem {
             began_at: if is_retrying { counts.error_since } else { since },
             blocked: blocked.try_into().unwrap_or(0),
             next_attempt,
-            diagnosis,
             latest: counts.latest,
             is_old: facts.is_old,
             obsolete,
             is_truncated: counts.is_truncated,
-            ..Self::new(&facts.channel, Some(facts.owner), &situation, counts.deliveries, since)
+            ..Self::diagnosed(
+                &facts.channel,
+                Some(facts.owner),
+                &situation,
+                counts.deliveries,
+                since,
+                plain_cause,
+                diagnosis,
+            )
         })
     }
 
