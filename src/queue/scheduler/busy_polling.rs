@@ -8,8 +8,11 @@ use std::time::{Duration, Instant};
 
 use super::positions::LATE_COMMIT_MARGIN;
 
-/// A channel with this many claimed deliveries in a second is busy.
-const BUSY_CLAIMS_PER_SECOND: usize = 50;
+/// A channel is busy if its only replica claims this many deliveries in a second. Transactions that notify commit one
+/// at a time, so on a slow disk they would never reach a higher rate.
+const BUSY_CLAIMS_PER_SECOND: usize = 100;
+/// The threshold beside other replicas, because each sees only its own part of the rate.
+const BUSY_SHARE_PER_SECOND: usize = 50;
 /// The longest wait between polls that were promised, and the wait before another poll of a lane that was locked.
 pub(super) const FAST_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long a promise lasts. It is renewed after half of that.
@@ -34,7 +37,7 @@ impl BusyPolling {
         self.claimed += deliveries;
         // Larger claims cost less. At a low rate, a long wait would mostly add delay.
         let share =
-            (self.claimed.max(self.claimed_before) as f64 / BUSY_CLAIMS_PER_SECOND as f64 - 1.0).clamp(0.25, 1.0);
+            (self.claimed.max(self.claimed_before) as f64 / BUSY_SHARE_PER_SECOND as f64 - 1.0).clamp(0.25, 1.0);
         // A transaction may commit after it has relied on the promise.
         self.promised_at
             .filter(|at| now - *at < POLLING_PROMISE_DURATION + LATE_COMMIT_MARGIN)
@@ -42,9 +45,10 @@ impl BusyPolling {
     }
 
     /// Whether to make a promise now. It counts as made, so that an error is not repeated at each claim.
-    pub(super) fn renew_promise_if_due(&mut self, now: Instant) -> bool {
-        let is_due = self.claimed >= BUSY_CLAIMS_PER_SECOND
-            && self.promised_at.is_none_or(|at| now - at > POLLING_PROMISE_DURATION / 2);
+    pub(super) fn renew_promise_if_due(&mut self, has_other_replicas: bool, now: Instant) -> bool {
+        let busy_from = if has_other_replicas { BUSY_SHARE_PER_SECOND } else { BUSY_CLAIMS_PER_SECOND };
+        let is_due =
+            self.claimed >= busy_from && self.promised_at.is_none_or(|at| now - at > POLLING_PROMISE_DURATION / 2);
         self.promised_at = is_due.then_some(now).or(self.promised_at);
         is_due
     }
@@ -57,8 +61,9 @@ mod tests {
     #[test]
     fn a_busy_process_keeps_polling_until_its_promise_has_ended() {
         let (polling, now) = (&mut BusyPolling::default(), Instant::now());
-        assert_eq!(polling.observe_claim(BUSY_CLAIMS_PER_SECOND, now), None);
-        assert!(polling.renew_promise_if_due(now) && !polling.renew_promise_if_due(now));
+        assert_eq!(polling.observe_claim(BUSY_SHARE_PER_SECOND, now), None);
+        assert!(!polling.renew_promise_if_due(false, now), "a lone replica sees the whole rate");
+        assert!(polling.renew_promise_if_due(true, now) && !polling.renew_promise_if_due(true, now));
         assert_eq!(polling.observe_claim(0, now), Some(FAST_POLL_INTERVAL / 4));
         assert_eq!(polling.observe_claim(100 * BUSY_CLAIMS_PER_SECOND, now), Some(FAST_POLL_INTERVAL));
         assert_eq!(

@@ -317,7 +317,7 @@ impl Scheduler {
 
     /// Whether to [promise](busy_polling) hosts now that this process polls for deliveries by itself.
     pub(super) fn renew_promise_if_due(&mut self, now: Instant) -> bool {
-        self.busy_polling.renew_promise_if_due(now)
+        self.busy_polling.renew_promise_if_due(self.turns.other_replicas > 0, now)
     }
 }
 
