@@ -82,6 +82,8 @@ impl<E: Send + Sync + 'static> QueueCalls<E> {
             ledger: Arc::clone(&self.ledger),
         };
         let during = call.description();
+        // Boxed, because its state is large, and the runtime copies a task several times.
+        let future = Box::pin(future);
         let task = AbortOnDropTask::spawn(async move {
             let mut reply = reply; // moves all of it into the task, so that it drops with the task
             let _calling = reply.claimer.stats().track_call(call);

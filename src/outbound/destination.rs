@@ -29,6 +29,7 @@ pub struct Destination {
     port: u16,
     target: PathAndQuery,
     server_name: ServerName<'static>,
+    host_header: HeaderValue,
     /// The URL that this one was made [below](Self::below), if any.
     base: Option<Arc<str>>,
     /// False if the client's private networks are closed to it.
@@ -123,7 +124,19 @@ impl Destination {
         let target = format!("{}{query}", url.path());
         let (normalized, target) = normalize_url(is_plain_http, &host, port, target)?;
         let server_name = server_name(&host).ok_or(DestinationError::BadHost)?;
-        Ok(Self { normalized, is_plain_http, host, port, target, server_name, base: None, may_be_private: true })
+        let host_header =
+            HeaderValue::try_from(authority(is_plain_http, &host, port)).map_err(|_| DestinationError::BadHost)?;
+        Ok(Self {
+            normalized,
+            is_plain_http,
+            host,
+            port,
+            target,
+            server_name,
+            host_header,
+            base: None,
+            may_be_private: true,
+        })
     }
 
     /// Refuses requests to it if its host is in a private network, even in one that the client's policy admits.
@@ -185,8 +198,8 @@ impl Destination {
     }
 
     /// The value of the Host header (RFC 9110 7.2), without the port if it is the scheme's default.
-    pub(super) fn host_header(&self) -> Option<HeaderValue> {
-        HeaderValue::try_from(authority(self.is_plain_http, &self.host, self.port)).ok()
+    pub(super) const fn host_header(&self) -> &HeaderValue {
+        &self.host_header
     }
 
     /// The name for SNI and for the certificate. For an address, no SNI is sent and the certificate must name the
@@ -288,7 +301,7 @@ mod tests {
         for (url, header) in
             [("https://example.com:443/", "example.com"), ("https://example.com:80/", "example.com:80")]
         {
-            assert_eq!(Destination::parse(url).unwrap().host_header().unwrap(), header);
+            assert_eq!(Destination::parse(url).unwrap().host_header(), header);
         }
     }
 }

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use super::connect::is_tls_error;
 use super::last_request::{set_last_cause, set_request_sent};
-use super::metered::{LimitedReader, ReadBudget, ResponseTooLargeError};
+use super::metered::{LimitedStream, ReadBudget, ResponseTooLargeError};
 use super::reply::MAX_BODY_BYTES;
 use super::tls_errors::{as_tls_error, demands_client_certificate};
 use crate::model::cause::ErrorCause;
@@ -62,15 +62,14 @@ impl Http1Connection {
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        let (reader, writer) = tokio::io::split(stream);
-        let (reader, budget) = LimitedReader::new(reader);
+        let (stream, budget) = LimitedStream::new(stream);
         let (sender, connection) = http1::Builder::new()
             .max_buf_size(MAX_HEAD_BYTES)
             .max_headers(MAX_HEADERS)
             // The status counts, whatever a firewall has added.
             .allow_obsolete_multiline_headers_in_responses(true)
             .ignore_invalid_headers_in_responses(true)
-            .handshake(TokioIo::new(tokio::io::join(reader, writer)))
+            .handshake(TokioIo::new(stream))
             .await
             .map_err(|error| classify_http_error(&error))?;
         Ok(Self {
@@ -99,10 +98,11 @@ impl Http1Connection {
         self.budget.begin_response(MAX_HEAD_BYTES + MAX_BODY_BYTES);
         let (result, is_open) = {
             let mut response = std::pin::pin!(self.sender.try_send_request(request));
+            // The driver comes first, so that one poll both reads the head and returns the response.
             tokio::select! {
                 biased;
-                result = &mut response => (result, true),
                 _ = &mut self.driver => (response.await, false), // the response says why the connection ended
+                result = &mut response => (result, true),
             }
         };
         match result {

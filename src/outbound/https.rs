@@ -329,7 +329,7 @@ impl HttpsClient {
 }
 
 /// The headers that the client alone decides on.
-const RESERVED_HEADERS: [HeaderName; 9] =
+static RESERVED_HEADERS: [HeaderName; 9] =
     [ACCEPT_ENCODING, CONNECTION, CONTENT_LENGTH, EXPECT, HOST, TE, TRAILER, TRANSFER_ENCODING, UPGRADE];
 
 fn build_request(
@@ -343,14 +343,17 @@ fn build_request(
     *request.uri_mut() = Uri::from(destination.target().clone());
     *request.headers_mut() = headers;
     let headers = request.headers_mut();
-    for own in RESERVED_HEADERS {
+    while let Some(own) = headers.keys().find(|name| RESERVED_HEADERS.contains(name)).cloned() {
         headers.remove(own);
     }
+
     // Without it, a receiver may choose any coding (RFC 9110 12.5.3).
-    headers.insert(ACCEPT_ENCODING, HeaderValue::from_static("identity"));
-    headers.insert(HOST, destination.host_header().ok_or(Reason::RefusedDestination)?);
+    headers.insert(ACCEPT_ENCODING, const { HeaderValue::from_static("identity") });
+    headers.insert(HOST, destination.host_header().clone());
     // Web application firewalls count a request without these two as an attack (OWASP Core Rule Set 920300, 920320).
-    headers.entry(ACCEPT).or_insert(HeaderValue::from_static("*/*"));
-    headers.entry(USER_AGENT).or_insert(HeaderValue::from_static(concat!("postrider/", env!("CARGO_PKG_VERSION"))));
+    headers.entry(ACCEPT).or_insert(const { HeaderValue::from_static("*/*") });
+    headers
+        .entry(USER_AGENT)
+        .or_insert(const { HeaderValue::from_static(concat!("postrider/", env!("CARGO_PKG_VERSION"))) });
     Ok(request)
 }

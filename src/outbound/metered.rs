@@ -1,4 +1,4 @@
-//! A reader that limits the bytes read of one response, whatever the peer sends and however it is framed. It also
+//! A stream that limits the bytes read of one response, whatever the peer sends and however it is framed. It also
 //! counts the lines of the head, because hyper does not say whether it has skipped one.
 
 use std::io;
@@ -6,13 +6,13 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, ready};
 
-use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 
 use super::reply::MAX_BODY_BYTES;
 use crate::model::mutex::IgnorePoison;
 
-/// Reads up to the allowed number of bytes, then fails with [`ResponseTooLargeError`].
-pub(super) struct LimitedReader<S> {
+/// Reads up to the allowed number of bytes, then fails with [`ResponseTooLargeError`]. Writes pass through.
+pub(super) struct LimitedStream<S> {
     inner: S,
     budget: ReadBudget,
 }
@@ -68,7 +68,7 @@ impl ReadCounters {
 #[error("the answer is too large")]
 pub(super) struct ResponseTooLargeError;
 
-impl<S> LimitedReader<S> {
+impl<S> LimitedStream<S> {
     /// Wraps `inner`. Every read fails until the budget is set.
     pub(super) fn new(inner: S) -> (Self, ReadBudget) {
         let budget = ReadBudget::default();
@@ -76,7 +76,7 @@ impl<S> LimitedReader<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for LimitedReader<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for LimitedStream<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let left = self.budget.counters().remaining_bytes;
         if left == 0 {
@@ -89,5 +89,31 @@ impl<S: AsyncRead + Unpin> AsyncRead for LimitedReader<S> {
         ready!(Pin::new(&mut limited).poll_read(cx, buf))?;
         self.budget.counters().count(&buf.filled()[before..]);
         Poll::Ready(Ok(()))
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for LimitedStream<S> {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.inner).poll_write(cx, buf)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bufs: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.inner).poll_write_vectored(cx, bufs)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.inner.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.inner).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.inner).poll_shutdown(cx)
     }
 }

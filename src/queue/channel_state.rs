@@ -1,6 +1,6 @@
 //! Keeps each channel's scheduler, and passes the current time to it, because a scheduler reads no clock.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -55,12 +55,12 @@ impl ChannelState {
 
 #[derive(Debug, Default)]
 pub(super) struct ChannelStates {
-    by_name: Mutex<HashMap<ChannelName, Arc<ChannelState>>>,
+    by_name: Mutex<BTreeMap<ChannelName, Arc<ChannelState>>>,
 }
 
 impl ChannelStates {
     pub(super) fn new(policies: impl Iterator<Item = (ChannelName, SchedulerPolicy)>) -> Self {
-        let all: HashMap<_, _> = policies.map(|(name, policy)| (name, ChannelState::new(policy))).collect();
+        let all: BTreeMap<_, _> = policies.map(|(name, policy)| (name, ChannelState::new(policy))).collect();
         Self { by_name: Mutex::new(all) }
     }
 

@@ -8,9 +8,11 @@ use async_trait::async_trait;
 use postrider_actors::internal::attempt_deadline;
 use postrider_actors::{Attempted, ChannelName, Lease, Outcome, Reason, Transport};
 use sqlx::PgConnection;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout_at;
+use uuid::Uuid;
 
 use super::credentials::UnsealError;
+use super::secret::signatures;
 use crate::channels::start_queue::{StartQueue, defer_for_overload};
 use crate::channels::webhook::{EndpointCache, FailureTracker, TargetEndpoint, WebhookKey};
 use crate::host::channel::{Channel, ChannelPolicy};
@@ -29,6 +31,8 @@ const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(384).unwrap();
 const ID_HEADER: HeaderName = HeaderName::from_static("webhook-id");
 const TIMESTAMP_HEADER: HeaderName = HeaderName::from_static("webhook-timestamp");
 const SIGNATURE_HEADER: HeaderName = HeaderName::from_static("webhook-signature");
+/// With the trace and those that the client adds.
+const USUAL_HEADER_COUNT: usize = 10;
 
 /// The status of an endpoint that wants no more messages.
 pub(super) const HTTP_GONE: u16 = 410;
@@ -154,8 +158,8 @@ impl Transport<Effect> for WebhookTransport {
         };
 
         // If the sender ended the attempt, a silent endpoint would never be held.
-        let time = (attempt_deadline(lease.running()) - Instant::now()).saturating_sub(TIMEOUT_MARGIN);
-        let outcome = timeout(time, self.sender.post(lease, url, &target, headers)).await;
+        let deadline = attempt_deadline(lease.running()) - TIMEOUT_MARGIN;
+        let outcome = timeout_at(deadline, self.sender.post(lease, url, &target, headers)).await;
         let outcome = outcome.unwrap_or(Outcome::retry(Reason::Timeout));
 
         let effect = self.failures.effect_for_outcome(&self.targets, &target, lease, &outcome, self.sender.hold_after);
@@ -165,10 +169,9 @@ impl Transport<Effect> for WebhookTransport {
 
 impl WebhookSender {
     fn build_headers(&self, lease: &Lease, url: &str, target: &TargetEndpoint) -> Result<HeaderMap, UnsealError> {
-        let TargetEndpoint { credentials, now, .. } = target;
-        let mut headers = HeaderMap::new();
+        let mut headers = HeaderMap::with_capacity(USUAL_HEADER_COUNT);
         // `HeaderChanges` has checked these, and the signature's are printable ASCII.
-        for (name, value) in credentials.headers(&self.key, url)? {
+        for (name, value) in target.credentials.headers(&self.key, url)? {
             if let Ok(name) = HeaderName::try_from(name)
                 && let Ok(mut value) = HeaderValue::try_from(value)
             {
@@ -176,13 +179,19 @@ impl WebhookSender {
                 headers.insert(name, value);
             }
         }
-        let id = lease.delivery.id.to_string();
-        let body = &lease.delivery.payload;
-        let secrets = target.signing_secrets(&self.key, &lease.delivery)?;
-        let signatures: Vec<String> = secrets.iter().map(|secret| secret.sign(&id, *now, body)).collect();
-        let texts = [(ID_HEADER, id), (TIMESTAMP_HEADER, now.to_string()), (SIGNATURE_HEADER, signatures.join(" "))];
-        headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-        headers.extend(texts.into_iter().filter_map(|(name, text)| Some((name, HeaderValue::try_from(text).ok()?))));
+
+        let mut id_buffer = Uuid::encode_buffer();
+        let id = &*lease.delivery.id.as_uuid().hyphenated().encode_lower(&mut id_buffer);
+        let timestamp = target.timestamp(lease).to_string();
+        let signers = target.signers(&self.key, &lease.delivery)?;
+        let signatures = signatures(&signers, id, &timestamp, &lease.delivery.payload);
+
+        headers.insert(CONTENT_TYPE, const { HeaderValue::from_static("application/json") });
+        for (name, text) in [(ID_HEADER, id), (TIMESTAMP_HEADER, &timestamp), (SIGNATURE_HEADER, &signatures)] {
+            if let Ok(value) = HeaderValue::from_str(text) {
+                headers.insert(name, value);
+            }
+        }
         pass_on_trace(&mut headers, &lease.delivery);
         Ok(headers)
     }

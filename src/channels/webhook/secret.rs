@@ -11,6 +11,8 @@ use base64::prelude::{BASE64_STANDARD, BASE64_STANDARD_NO_PAD};
 use crate::receivers::ReceiverError;
 
 const PREFIX: &str = "whsec_";
+/// One signature, with its version and a space.
+const SIGNATURE_BYTES: usize = 48;
 
 /// The secret that an endpoint verifies messages with. `Debug` does not show it.
 #[derive(Clone)]
@@ -22,12 +24,27 @@ impl EndpointSecret {
         format!("{PREFIX}{}", BASE64_STANDARD.encode(&self.0))
     }
 
-    /// The signature of a message, with its version: `v1,` and base64.
-    pub(crate) fn sign(&self, id: &str, timestamp: i64, body: &str) -> String {
-        let key = hmac::Key::new(hmac::HMAC_SHA256, &self.0);
-        let signature = hmac::sign(&key, format!("{id}.{timestamp}.{body}").as_bytes());
-        format!("v1,{}", BASE64_STANDARD.encode(signature))
+    pub(super) fn to_signer(&self) -> Signer {
+        Signer(hmac::Key::new(hmac::HMAC_SHA256, &self.0))
     }
+}
+
+/// A secret that is ready to sign. Preparing it costs a third of a small message's signature.
+#[derive(Debug, Clone)]
+pub(super) struct Signer(hmac::Key);
+
+/// The header with a message's signatures. Each is `v1,` and base64, and spaces separate them.
+pub(super) fn signatures(signers: &[Signer], id: &str, timestamp: &str, body: &str) -> String {
+    let mut header = String::with_capacity(SIGNATURE_BYTES * signers.len());
+    for Signer(key) in signers {
+        let mut signed = hmac::Context::with_key(key);
+        for part in [id, ".", timestamp, ".", body] {
+            signed.update(part.as_bytes());
+        }
+        header.push_str(if header.is_empty() { "v1," } else { " v1," });
+        BASE64_STANDARD.encode_string(signed.sign(), &mut header);
+    }
+    header
 }
 
 /// Reads the secret of another sender, in the form of [`EndpointSecret::to_text`].
@@ -68,7 +85,8 @@ mod tests {
     #[test]
     fn a_signature_is_that_of_the_specification() {
         let secret: EndpointSecret = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw".parse().unwrap();
-        let signature = secret.sign("msg_p5jXN8AQM9LWM0D4loKWxJek", 1_614_265_330, r#"{"test": 2432232314}"#);
+        let signature =
+            signatures(&[secret.to_signer()], "msg_p5jXN8AQM9LWM0D4loKWxJek", "1614265330", r#"{"test": 2432232314}"#);
         assert_eq!(signature, "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=");
     }
 }

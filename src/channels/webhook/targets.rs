@@ -9,12 +9,14 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use aws_lc_rs::digest::{SHA256, digest};
+use chrono::{DateTime, Utc};
 use postrider_actors::internal::wait_locally;
 use postrider_actors::{Delivery, Lease, QueueError};
 use sqlx::PgConnection;
 use uuid::Uuid;
 
 use super::credentials::{Credentials, UnsealError, credential_columns};
+use super::secret::Signer;
 use super::{EndpointId, EndpointSecret, WebhookKey};
 use crate::channels::shared_read::{Batch, Joined, SharedRead};
 use crate::model::mutex::IgnorePoison;
@@ -42,10 +44,15 @@ pub(crate) struct TargetEndpoint {
     #[sqlx(skip)]
     current_destination: OnceLock<Option<Destination>>,
     #[sqlx(skip)]
-    signing_secrets: OnceLock<Option<Vec<EndpointSecret>>>,
+    signers: OnceLock<Option<Vec<Signer>>>,
 }
 
 impl TargetEndpoint {
+    /// The database's time, in seconds since 1970. Receivers refuse a message whose time is minutes off.
+    pub(super) fn timestamp(&self, lease: &Lease) -> i64 {
+        lease.facts.claimed_at.map_or(self.now, |at| DateTime::<Utc>::from(at).timestamp().max(self.now))
+    }
+
     /// The endpoint's URL, if `delivery` has an earlier one and follows it. This is the rule of `follows!` in
     /// `receivers/endpoint_redirect.rs`, without a statement for each attempt.
     pub(super) fn redirected_url(&self, delivery: &Delivery) -> Option<&str> {
@@ -74,18 +81,15 @@ impl TargetEndpoint {
 
     /// The secrets that sign `delivery`. A former customer's message gets that customer's last secret. Its server knows
     /// no later one, and could pass a later one's signature on to the present customer.
-    pub(super) fn signing_secrets(
-        &self,
-        key: &WebhookKey,
-        delivery: &Delivery,
-    ) -> Result<Cow<'_, [EndpointSecret]>, UnsealError> {
+    pub(super) fn signers(&self, key: &WebhookKey, delivery: &Delivery) -> Result<Cow<'_, [Signer]>, UnsealError> {
+        let prepare = |secrets: Vec<EndpointSecret>| secrets.iter().map(EndpointSecret::to_signer).collect::<Vec<_>>();
         let other_customer = delivery.subject.as_ref().filter(|subject| **subject != self.customer);
         if let Some(generation) = other_customer.and_then(|name| self.credentials.former_generations.get(name)) {
-            return self.credentials.secrets(key, *generation).map(Cow::Owned);
+            return self.credentials.secrets(key, *generation).map(prepare).map(Cow::Owned);
         }
 
-        let secrets = self.signing_secrets.get_or_init(|| self.credentials.signing_secrets(key).ok());
-        secrets.as_deref().map(Cow::Borrowed).ok_or(UnsealError)
+        let signers = self.signers.get_or_init(|| self.credentials.signing_secrets(key).map(prepare).ok());
+        signers.as_deref().map(Cow::Borrowed).ok_or(UnsealError)
     }
 
     /// Whether an operator is known to have chosen `url`. Once a customer has set a URL, that holds only for a later
@@ -230,7 +234,7 @@ mod tests {
                 customer: "acme".to_owned(),
                 redirected_urls: Vec::new(),
                 current_destination: OnceLock::new(),
-                signing_secrets: OnceLock::new(),
+                signers: OnceLock::new(),
             };
             ["first", "second", "third"].map(|url| target.is_operator_url(url))
         };

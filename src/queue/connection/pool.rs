@@ -131,8 +131,8 @@ impl Pool {
             was_admitted = true;
 
             if self.uses_hosts_pool {
-                let mut connection = acquire(self).await?;
-                let backend = BackendId::from_connection(&mut connection).await?;
+                let mut connection = Box::pin(acquire(self)).await?;
+                let backend = Box::pin(BackendId::from_connection(&mut connection)).await?;
                 let connection = AcquiredConnection::FromHostPool(connection);
                 return Ok(ConnectionGuard::new(connection, backend, permits, purpose, self));
             }

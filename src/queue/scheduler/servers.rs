@@ -24,8 +24,8 @@ struct ServerRequest {
 impl ServerUsers {
     /// Notes a request. Returns the owner of the server's previous request, if that is another one.
     pub(super) fn observe_request(&mut self, owner: &Arc<str>, url: &str, now: Instant) -> Option<Arc<str>> {
-        let (_, after_scheme) = url.split_once("://")?;
-        let server = after_scheme.split(['/', '?']).next()?;
+        let after_scheme = url.split_once(':')?.1.strip_prefix("//")?;
+        let server = &after_scheme[..after_scheme.bytes().take_while(|byte| !matches!(byte, b'/' | b'?')).count()];
         let request = ServerRequest { owner: Arc::clone(owner), at: now };
 
         let previous = match self.last_requests.get_mut(server) {
