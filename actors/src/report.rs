@@ -1,5 +1,6 @@
 //! The facts that a transport reports about an attempt, beside its outcome.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use tokio::time::Instant;
@@ -20,6 +21,8 @@ pub struct Report {
     pub was_sent: Option<bool>,
     /// The request got no response on a kept connection, which may have been dead before.
     pub was_connection_stale: bool,
+    /// The addresses that the last request could have gone to. `None` if it found none.
+    pub addresses: Option<Arc<[SocketAddr]>>,
     /// Behind a pointer, so that the outcomes of channels without receipts stay small.
     pub receipt: Option<Arc<Receipt>>,
     /// Why a success needed no send.

@@ -14,7 +14,7 @@ use hyper::header::{
 use hyper::{HeaderMap, Method, Request, Uri};
 use postrider_actors::{Reason, ReplyCode};
 use tokio::time::{Instant, timeout_at};
-use tokio_rustls::TlsConnector;
+use url::Host;
 
 use super::address::{AddressPolicy, PublicAddr};
 use super::busy_servers::wait_for_worker;
@@ -22,10 +22,12 @@ use super::connect::{connect, handshake};
 use super::destination::Destination;
 use super::dns::{DnsResolver, LookupError, NameFiles};
 use super::exchange::{ExchangeError, Http1Connection, StreamingResponse};
-use super::idle_connections::IdleConnections;
+use super::idle_connections::{DestinationPool, IdleConnections};
+use super::last_request::report_addresses;
 use super::refusal_log;
 use super::reply::Reply;
-use super::resolver::{DnsAnswerGuard, resolve};
+use super::resolver::{DnsAnswerGuard, admits_all, resolve};
+use super::resumption::ResumingConnector;
 use super::tls::{self, TlsSetupError};
 use crate::model::boxed::BoxFuture;
 
@@ -82,8 +84,9 @@ pub enum HttpsSetupError {
 ///
 /// It speaks HTTP/1.1 over TLS 1.2 or newer, straight to the addresses that the policy admitted. It uses no proxy,
 /// whatever the environment says, follows no redirect, sends nothing twice and accepts no content coding. A connection
-/// serves only one URL, or the resources [below](Destination::below) one, and only while the current look-up still has
-/// its address. It is kept for [`HttpsConfig::keep_for`] between requests, and for a minute at most in all.
+/// serves only one URL, or the resources [below](Destination::below) one, and only while the latest look-up has its
+/// address. A request on it does not wait for a new look-up. It is kept for [`HttpsConfig::keep_for`] between requests,
+/// and for a minute at most in all.
 ///
 /// [`judge`](super::judge()) turns the response into the outcome of an attempt:
 ///
@@ -103,8 +106,8 @@ pub enum HttpsSetupError {
 /// ```
 pub struct HttpsClient {
     policy: AddressPolicy,
-    resolver: DnsResolver,
-    connector: TlsConnector,
+    resolver: Arc<DnsResolver>,
+    connector: ResumingConnector,
     connect_timeout: Duration,
     total_timeout: Duration,
     idle: IdleConnections,
@@ -146,8 +149,8 @@ impl HttpsClient {
         }
         Ok(Self {
             policy: config.policy,
-            resolver: DnsResolver::new(config.name_server, files),
-            connector: TlsConnector::from(Arc::new(tls)),
+            resolver: Arc::new(DnsResolver::new(config.name_server, files)),
+            connector: ResumingConnector::new(tls),
             connect_timeout: config.connect_timeout,
             total_timeout: config.total_timeout,
             idle: IdleConnections::new(config.keep_for, config.keep_for),
@@ -273,30 +276,89 @@ impl HttpsClient {
     ) -> BoxFuture<'a, Result<Reply, Reason>> {
         Box::pin(async move {
             let mut answers = DnsAnswerGuard { resolver: &self.resolver, destination, has_response: false };
-            let connect_deadline = deadline.min(start + self.connect_timeout);
-            let resolved = timeout_at(connect_deadline, resolve(&self.resolver, destination, &self.policy)).await;
-            let addresses = resolved.unwrap_or(Err(Reason::Dns))?;
+            let pool = self.idle.of(destination.pool_key());
 
-            let pool_key = destination.pool_key();
-            let request = match self.idle.exchange(pool_key, &addresses, request).await {
-                Err(ExchangeError::Unsent(unsent)) => *unsent,
-                result => {
-                    answers.has_response = result.is_ok();
-                    return self.build_reply(result, deadline, pool_key);
+            let result = match self.send_over_kept_connection(&pool, destination, request).await {
+                // Boxed, because its state is large, and every attempt would otherwise copy it several times.
+                Err(ExchangeError::Unsent(request)) => {
+                    let connect_deadline = deadline.min(start + self.connect_timeout);
+                    Box::pin(self.send_over_new_connection(&pool, destination, *request, connect_deadline)).await
                 }
-            };
-
-            // Boxed, because its state is large, and every attempt would otherwise copy it several times.
-            let connection = Box::pin(self.open_connection(destination, &addresses, connect_deadline)).await?;
-            let result = if destination.is_plain_http() {
-                // Without a handshake, only the response shows that the server has accepted the connection.
-                Box::pin(wait_for_worker(connection.peer(), connection.exchange(request))).await
-            } else {
-                connection.exchange(request).await
+                result => result,
             };
             answers.has_response = result.is_ok();
-            self.build_reply(result, deadline, pool_key)
+
+            match result {
+                Ok(response) => Reply::new(response, deadline, Some(pool)),
+                Err(ExchangeError::Failed(reason)) => Err(reason),
+                Err(ExchangeError::Unsent(_)) => Err(Reason::Connection),
+            }
         })
+    }
+
+    /// Waits for no name server. If the addresses are old, a task looks the name up for the next request.
+    async fn send_over_kept_connection(
+        &self,
+        pool: &Arc<DestinationPool>,
+        destination: &Destination,
+        request: Request<Full<Bytes>>,
+    ) -> Result<StreamingResponse, ExchangeError> {
+        let Some(addresses) = pool.addresses().filter(|known| admits_all(known, destination, &self.policy)) else {
+            return Err(ExchangeError::Unsent(Box::new(request)));
+        };
+        report_addresses(&addresses);
+        let response = pool.exchange(&addresses, request).await?;
+
+        if matches!(destination.host(), Host::Domain(_)) && pool.take_due_lookup() {
+            let lookup = self.look_up(pool, destination, Instant::now() + self.connect_timeout);
+            tokio::spawn(lookup);
+        }
+        Ok(response)
+    }
+
+    async fn send_over_new_connection(
+        &self,
+        pool: &Arc<DestinationPool>,
+        destination: &Destination,
+        request: Request<Full<Bytes>>,
+        connect_deadline: Instant,
+    ) -> Result<StreamingResponse, ExchangeError> {
+        let addresses = self.look_up(pool, destination, connect_deadline).await.map_err(ExchangeError::Failed)?;
+        report_addresses(&socket_addresses(&addresses));
+
+        let connection = self.open_connection(destination, &addresses, connect_deadline).await;
+        let connection = connection.map_err(ExchangeError::Failed)?;
+        if destination.is_plain_http() {
+            // Without a handshake, only the response shows that the server has accepted the connection.
+            wait_for_worker(connection.peer(), connection.exchange(request)).await
+        } else {
+            connection.exchange(request).await
+        }
+    }
+
+    /// Finds the addresses to dial, and tells the destination's pool.
+    fn look_up(
+        &self,
+        pool: &Arc<DestinationPool>,
+        destination: &Destination,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<Vec<PublicAddr>, Reason>> + use<> {
+        let pool = Arc::clone(pool);
+        let destination = destination.clone();
+        let resolver = Arc::clone(&self.resolver);
+        let policy = self.policy.clone();
+
+        async move {
+            let resolved = timeout_at(deadline, resolve(&resolver, &destination, &policy)).await;
+            let resolved = resolved.unwrap_or(Err(Reason::Dns));
+            match &resolved {
+                Ok(addresses) => pool.set_addresses(Some(socket_addresses(addresses))),
+                // Open connections still work, and end within a minute.
+                Err(Reason::Dns) => pool.set_addresses(pool.addresses()),
+                Err(_) => pool.set_addresses(None),
+            }
+            resolved
+        }
     }
 
     async fn open_connection(
@@ -305,27 +367,36 @@ impl HttpsClient {
         addresses: &[PublicAddr],
         deadline: Instant,
     ) -> Result<Http1Connection, Reason> {
-        let stream = connect(addresses, deadline).await?;
-        let peer = stream.peer_addr().map_err(|_| Reason::Connection)?;
-        if destination.is_plain_http() {
-            return Http1Connection::new(stream, peer).await;
-        }
-        let stream = wait_for_worker(peer, handshake(&self.connector, destination.server_name(), stream)).await?;
-        Http1Connection::new(stream, peer).await
-    }
+        let name = destination.server_name();
+        loop {
+            let stream = connect(addresses, deadline).await?;
+            let peer = stream.peer_addr().map_err(|_| Reason::Connection)?;
+            if destination.is_plain_http() {
+                return Http1Connection::new(stream, peer).await;
+            }
 
-    fn build_reply(
-        &self,
-        result: Result<StreamingResponse, ExchangeError>,
-        deadline: Instant,
-        pool_key: &str,
-    ) -> Result<Reply, Reason> {
-        match result {
-            Ok(response) => Reply::new(response, deadline, Some((self.idle.clone(), pool_key.to_owned()))),
-            Err(ExchangeError::Failed(reason)) => Err(reason),
-            Err(ExchangeError::Unsent(_)) => Err(Reason::Connection),
+            let (connector, may_resume) = self.connector.for_name(name);
+            match wait_for_worker(peer, handshake(&connector, name, stream)).await {
+                Ok(stream) => {
+                    self.connector.note_success(name);
+                    return Http1Connection::new(stream, peer).await;
+                }
+                // No request was sent, so another connection repeats nothing.
+                Err(reason) if may_resume => {
+                    self.connector.stop_resuming(name);
+                    if Instant::now() >= deadline {
+                        return Err(reason);
+                    }
+                    super::set_last_cause(None);
+                }
+                Err(reason) => return Err(reason),
+            }
         }
     }
+}
+
+fn socket_addresses(addresses: &[PublicAddr]) -> Arc<[SocketAddr]> {
+    addresses.iter().map(|address| address.socket_addr()).collect()
 }
 
 /// The headers that the client alone decides on.

@@ -3,6 +3,7 @@
 //! The HTTPS and SMTP clients call these functions, so every channel that uses them keeps its codes without any code of
 //! its own. Outside an attempt and `with_own_report`, the functions do nothing.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use postrider_actors::ReplyCode;
@@ -44,6 +45,11 @@ pub(super) fn set_request_sent(was_sent: bool) {
         report.was_sent = Some(was_sent);
         report.was_connection_stale = false;
     });
+}
+
+/// Notes the addresses that the request may go to.
+pub(super) fn report_addresses(addresses: &Arc<[SocketAddr]>) {
+    with_current_report(|report| report.addresses = Some(Arc::clone(addresses)));
 }
 
 pub(super) fn set_connection_stale() {

@@ -4,16 +4,18 @@
 //! A host needs this module only if a channel of its own sends by HTTPS. It gets the client from
 //! [`Postrider::https_client`], and the policy for receivers' URLs from [`Postrider::address_policy`].
 //!
-//! One attempt passes through these steps: [`Destination`] (checked spelling) -> `resolver` (one look-up, absolute
-//! name) -> [`AddressPolicy::admit`] (every address or none) -> [`PublicAddr`] (the only thing that is dialled) -> TLS
-//! -> one HTTP/1.1 exchange -> [`Reply`] or a [`Reason`](postrider_actors::Reason) -> [`judge()`].
+//! One attempt passes through these steps: [`Destination`] (checked spelling) -> `resolver` (one look-up for a new
+//! connection, absolute name) -> [`AddressPolicy::admit`] (every address or none) -> [`PublicAddr`] (the only thing
+//! that is dialled) -> TLS -> one HTTP/1.1 exchange -> [`Reply`] or a [`Reason`](postrider_actors::Reason) ->
+//! [`judge()`].
 //!
 //! Guarantees:
 //!
 //! - One deadline covers the whole attempt.
 //! - There is no proxy, no redirect and no hidden second send, and no connection that has served another URL is used.
 //! - Once the call's future and its [`Reply`] are dropped, nothing runs on except the task that closes kept
-//!   connections. In an attempt of a running channel, the rest of the body is still read, until the same deadline.
+//!   connections, and a look-up for the next request. In an attempt of a running channel, the rest of the body is still
+//!   read, until the same deadline.
 //! - No part of a request's URL, headers or body is logged, unless a refusal repeats it. The text of a refusal is
 //!   logged at DEBUG, under the target `postrider::refusals`. A peer's text is never logged above DEBUG, not even by
 //!   dependencies.
@@ -46,6 +48,7 @@ pub(crate) mod refusal_log;
 mod registry;
 mod reply;
 mod resolver;
+mod resumption;
 mod retry_after;
 mod spelling;
 pub(crate) mod tls;

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::fmt;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::busy_servers::wait_for_close_request;
 use super::exchange::{Http1Connection, StreamingResponse, classify_http_error};
-use super::idle_connections::{IdleConnections, announced_limit};
+use super::idle_connections::{DestinationPool, announced_limit};
 use super::retry_after::{parse_http_date, retry_after};
 
 /// The most bytes of a body that are read.
@@ -54,8 +55,8 @@ struct BodyStream {
     body: Incoming,
     received_bytes: usize,
     connection: Option<Http1Connection>,
-    /// The kept connections to return this one to, and its destination there.
-    pool: Option<(IdleConnections, String)>,
+    /// The kept connections to return this one to.
+    pool: Option<Arc<DestinationPool>>,
     announced_limit: Option<Duration>,
     /// See [`is_endless`].
     is_endless: bool,
@@ -83,7 +84,7 @@ impl Reply {
     pub(super) fn new(
         streaming: StreamingResponse,
         deadline: Instant,
-        pool: Option<(IdleConnections, String)>,
+        pool: Option<Arc<DestinationPool>>,
     ) -> Result<Self, Reason> {
         let (head, body) = streaming.response.into_parts();
         let status = ReplyCode::new(head.status.as_u16()).ok_or(Reason::Protocol)?;
@@ -247,8 +248,8 @@ impl BodyStream {
     }
 
     fn keep_connection(self) {
-        if let (Some(connection), Some((pool, destination))) = (self.connection, self.pool) {
-            pool.put(destination, connection, self.announced_limit);
+        if let (Some(connection), Some(pool)) = (self.connection, self.pool) {
+            pool.put(connection, self.announced_limit);
         }
     }
 }

@@ -1,5 +1,6 @@
-//! Finds the addresses to dial: one look-up per attempt, of an absolute name, judged as a whole.
+//! Finds the addresses to dial: one look-up for each new connection, of an absolute name, judged as a whole.
 
+use std::borrow::Cow;
 use std::net::{IpAddr, SocketAddr};
 
 use postrider_actors::Reason;
@@ -58,12 +59,22 @@ impl Drop for DnsAnswerGuard<'_> {
     }
 }
 
+/// Whether `destination` may use all of these addresses. Another one with the same URL may have looked them up.
+pub(super) fn admits_all(addresses: &[SocketAddr], destination: &Destination, policy: &AddressPolicy) -> bool {
+    let policy = policy_for(destination, policy);
+    addresses.iter().all(|address| policy.admit(*address).is_ok())
+}
+
+fn policy_for<'a>(destination: &Destination, policy: &'a AddressPolicy) -> Cow<'a, AddressPolicy> {
+    if destination.may_be_private { Cow::Borrowed(policy) } else { Cow::Owned(policy.without_private_networks()) }
+}
+
 fn check_addresses(
     ips: Vec<IpAddr>,
     destination: &Destination,
     policy: &AddressPolicy,
 ) -> Result<Vec<PublicAddr>, Reason> {
-    let policy = if destination.may_be_private { policy } else { &policy.without_private_networks() };
+    let policy = policy_for(destination, policy);
     let admitted: Result<Vec<PublicAddr>, _> =
         ips.into_iter().map(|ip| policy.admit(SocketAddr::new(ip, destination.port()))).collect();
     let mut addresses = admitted.map_err(|_| Reason::RefusedDestination)?;

@@ -35,7 +35,7 @@ pub enum TlsSetupError {
     Tls(#[from] rustls::Error),
 }
 
-/// Makes a configuration without ALPN. Sessions are not resumed, so that every handshake verifies the certificate.
+/// Makes a configuration without ALPN, which resumes no sessions.
 pub(crate) fn client_config(extra_roots: Option<&Path>) -> Result<ClientConfig, TlsSetupError> {
     let mut roots = RootCertStore::empty();
     let pinned = extra_roots.map(read_roots).transpose()?.unwrap_or_default();

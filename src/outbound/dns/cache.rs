@@ -1,7 +1,7 @@
 //! Keeps the answers of name servers for half a minute at most.
 //!
 //! Two questions for each message would cost about as much as the request, and could exceed the name server's rate
-//! limit. Only the answer is kept, never a judgement of it: each attempt judges all of its addresses.
+//! limit. Only the answer is kept, never a judgement of it: each look-up judges all of its addresses.
 
 use std::collections::HashMap;
 use std::net::IpAddr;

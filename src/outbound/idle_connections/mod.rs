@@ -1,8 +1,8 @@
 //! Keeps connections between requests, each for the one destination that it has served.
 //!
 //! A destination is its whole URL, or the URL that all resources of a receiver are below. So one receiver's response
-//! can never be read as another's, even if one host serves both. The rules of an attempt still hold: the name is looked
-//! up, every address of the answer is judged, and a kept connection is used only if it leads to one of them.
+//! can never be read as another's, even if one host serves both. A kept connection is used only if it leads to an
+//! address of the latest look-up, but it does not wait for a new one.
 //!
 //! A request that crosses the receiver's close is a failed attempt, because nothing is sent twice. So a connection is
 //! kept beyond `keep_for` only if its receiver has announced that it keeps it too.
@@ -19,39 +19,56 @@ use http_body_util::Full;
 use hyper::body::Bytes;
 use hyper::{HeaderMap, Request};
 use postrider_actors::Reason;
-use tokio::runtime::Handle;
 use tokio::task::{JoinHandle, unconstrained};
 use tokio::time::Instant;
 
-use super::address::PublicAddr;
 use super::busy_servers::{CHECK_INTERVAL, take_close_request};
 use super::exchange::{ExchangeError, Http1Connection, StreamingResponse};
 use super::kept_connections::KeptConnection;
 use super::last_request::set_connection_stale;
 use crate::model::mutex::IgnorePoison;
 
-/// The longest that a connection is used, however busy, because the certificate is verified only at its start.
+/// The longest that a connection is used, however busy, because its server may have moved, or lost its certificate.
 const MAX_LIFETIME: Duration = Duration::from_secs(60);
 /// The distance to the limit that a receiver has announced, so that this side closes first. It covers a round trip.
 const CLOSE_MARGIN: Duration = Duration::from_secs(1);
 /// A connection that fails after a shorter idle time did not fail because it was idle.
 const MIN_IDLE_FOR_STALE: Duration = Duration::from_secs(1);
+/// How often the name of a destination in use is looked up again. The resolver answers that from its cache, as long as
+/// the time to live allows.
+const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The kept connections, shared by a client and its replies.
-#[derive(Clone)]
-pub(super) struct IdleConnections(Arc<PoolInner>);
+/// The kept connections of a client.
+pub(super) struct IdleConnections {
+    limits: IdleLimits,
+    state: Arc<Mutex<PoolState>>,
+}
 
-struct PoolInner {
+#[derive(Clone, Copy)]
+struct IdleLimits {
     keep_for: Duration,
     max_idle: Duration,
-    state: Mutex<PoolState>,
 }
 
 #[derive(Default)]
 struct PoolState {
-    /// The newest connection is last.
-    by_destination: HashMap<String, Vec<IdleConnection>>,
+    by_destination: HashMap<String, Arc<DestinationPool>>,
     reaper: Option<JoinHandle<()>>,
+}
+
+/// The kept connections to one destination, shared by the destination's requests and replies.
+pub(super) struct DestinationPool {
+    limits: IdleLimits,
+    state: Mutex<DestinationState>,
+}
+
+#[derive(Default)]
+struct DestinationState {
+    /// The newest is last.
+    connections: Vec<IdleConnection>,
+    /// The result of the latest look-up that got an answer. `None` if that was refused.
+    addresses: Option<Arc<[SocketAddr]>>,
+    next_lookup_at: Option<Instant>,
 }
 
 struct IdleConnection {
@@ -65,24 +82,61 @@ impl IdleConnections {
     /// Keeps a connection for `keep_for` after its last response, or for as long as its receiver announces, up to
     /// `max_idle`. Zero keeps none.
     pub(super) fn new(keep_for: Duration, max_idle: Duration) -> Self {
-        Self(Arc::new(PoolInner { keep_for, max_idle, state: Mutex::default() }))
+        Self { limits: IdleLimits { keep_for, max_idle }, state: Arc::default() }
     }
 
     /// A new pool that keeps connections for up to `max_idle`.
     #[cfg(feature = "embed")]
     pub(super) fn extended_to(&self, max_idle: Duration) -> Self {
-        Self::new(self.0.keep_for, max_idle)
+        Self::new(self.limits.keep_for, max_idle)
+    }
+
+    /// The pool of one destination. Call this within a runtime.
+    pub(super) fn of(&self, destination: &str) -> Arc<DestinationPool> {
+        let new_pool = || Arc::new(DestinationPool { limits: self.limits, state: Mutex::default() });
+        if self.limits.max_idle.is_zero() {
+            return new_pool();
+        }
+
+        let mut state = self.state.locked();
+        if state.reaper.as_ref().is_none_or(JoinHandle::is_finished) {
+            let interval = CHECK_INTERVAL.min(self.limits.max_idle / 4);
+            // Beyond its budget, a task's reads would be pending, and closed connections would seem open.
+            state.reaper = Some(tokio::spawn(unconstrained(reap_stale(Arc::downgrade(&self.state), interval))));
+        }
+        match state.by_destination.get(destination) {
+            Some(known) => Arc::clone(known),
+            None => Arc::clone(state.by_destination.entry(destination.to_owned()).or_insert_with(new_pool)),
+        }
+    }
+}
+
+impl DestinationPool {
+    /// The addresses of the latest look-up, however old it is.
+    pub(super) fn addresses(&self) -> Option<Arc<[SocketAddr]>> {
+        self.state.locked().addresses.clone()
+    }
+
+    /// Notes the result of a look-up. From now on, only connections to these addresses are used.
+    pub(super) fn set_addresses(&self, addresses: Option<Arc<[SocketAddr]>>) {
+        let mut state = self.state.locked();
+        state.addresses = addresses;
+        state.next_lookup_at = Some(Instant::now() + LOOKUP_INTERVAL);
+    }
+
+    /// Whether the caller must look the name up again. If so, no other caller is asked until it has set the result.
+    pub(super) fn take_due_lookup(&self) -> bool {
+        self.state.locked().next_lookup_at.take_if(|at| *at <= Instant::now()).is_some()
     }
 
     /// Sends the request over a kept connection to one of `addresses`. [`ExchangeError::Unsent`] if there is none.
     pub(super) async fn exchange(
         &self,
-        destination: &str,
-        addresses: &[PublicAddr],
+        addresses: &[SocketAddr],
         mut request: Request<Full<Bytes>>,
     ) -> Result<StreamingResponse, ExchangeError> {
-        while let Some((connection, idle)) = self.take(destination, addresses) {
-            let mut guard = ReuseGuard { pool: self, destination, idle, has_failed: true };
+        while let Some((connection, idle)) = self.take(addresses) {
+            let mut guard = ReuseGuard { pool: self, idle, has_failed: true };
             let result = connection.exchange(request).await;
             guard.has_failed = matches!(result, Err(ExchangeError::Failed(Reason::Connection | Reason::Tls)));
 
@@ -95,16 +149,16 @@ impl IdleConnections {
     }
 
     /// Takes out a connection that is still open and on which the peer has sent nothing since, with its idle time.
-    fn take(&self, destination: &str, addresses: &[PublicAddr]) -> Option<(Http1Connection, Duration)> {
-        let mut state = self.0.state.locked();
+    fn take(&self, addresses: &[SocketAddr]) -> Option<(Http1Connection, Duration)> {
+        let mut state = self.state.locked();
         let now = Instant::now();
-        let connections = state.by_destination.get_mut(destination)?;
 
         loop {
-            let newest = connections.pop()?;
-            if addresses.iter().any(|address| address.socket_addr() == newest.peer)
-                && newest.is_usable(now)
-                && let Some(connection) = newest.kept.take()
+            let newest = state.connections.pop()?;
+            if addresses.contains(&newest.peer)
+                && now < newest.expires
+                && let Some(mut connection) = newest.kept.take()
+                && connection.is_reusable()
             {
                 return Some((connection, now - newest.since));
             }
@@ -112,26 +166,26 @@ impl IdleConnections {
     }
 
     /// Keeps the connection if it can serve another request. `announced` is the [`announced_limit`] of its response.
-    pub(super) fn put(&self, destination: String, mut connection: Http1Connection, announced: Option<Duration>) {
-        let lifetime_left = MAX_LIFETIME.saturating_sub(connection.created_at().elapsed());
-        let keep_for = announced.unwrap_or(self.0.keep_for).min(self.0.max_idle).min(lifetime_left);
+    pub(super) fn put(&self, mut connection: Http1Connection, announced: Option<Duration>) {
+        let since = Instant::now();
+        let lifetime_left = MAX_LIFETIME.saturating_sub(since - connection.created_at());
+        let keep_for = announced.unwrap_or(self.limits.keep_for).min(self.limits.max_idle).min(lifetime_left);
         let peer = connection.peer();
         if keep_for.is_zero() || !connection.is_reusable() || take_close_request(peer) {
             return;
         }
 
-        let Ok(runtime) = Handle::try_current() else { return };
-        let Some(kept) = KeptConnection::new(connection) else { return };
-        let mut state = self.0.state.locked();
-        let since = Instant::now();
-        let idle = IdleConnection { kept, peer, since, expires: since + keep_for };
-        state.by_destination.entry(destination).or_default().push(idle);
-
-        if state.reaper.as_ref().is_none_or(JoinHandle::is_finished) {
-            let interval = CHECK_INTERVAL.min(self.0.max_idle / 4);
-            // Beyond its budget, a task's reads would be pending, and closed connections would seem open.
-            state.reaper = Some(runtime.spawn(unconstrained(reap_stale(Arc::downgrade(&self.0), interval))));
+        if let Some(kept) = KeptConnection::new(connection) {
+            self.state.locked().connections.push(IdleConnection { kept, peer, since, expires: since + keep_for });
         }
+    }
+
+    /// Closes the connections that were kept too long, or whose worker a new one waits for. False if none is left.
+    fn reap(&self, now: Instant) -> bool {
+        let connections = &mut self.state.locked().connections;
+        connections.retain(|connection| connection.is_usable(now) && !take_close_request(connection.peer));
+        keep_one_old_connection(connections, self.limits.keep_for, now);
+        !connections.is_empty()
     }
 }
 
@@ -152,8 +206,7 @@ impl IdleConnection {
 /// Handles a request that got no response on a kept connection. It does so when it drops, because a timeout drops the
 /// request's future.
 struct ReuseGuard<'a> {
-    pool: &'a IdleConnections,
-    destination: &'a str,
+    pool: &'a DestinationPool,
     idle: Duration,
     has_failed: bool,
 }
@@ -165,7 +218,7 @@ impl Drop for ReuseGuard<'_> {
         }
 
         // The destination's other connections are older, and may be dead too.
-        self.pool.0.state.locked().by_destination.remove(self.destination);
+        self.pool.state.locked().connections.clear();
         // A busy receiver gets nearly all requests over kept connections, and an overload must shrink its window.
         if self.idle >= MIN_IDLE_FOR_STALE {
             set_connection_stale();
@@ -173,19 +226,19 @@ impl Drop for ReuseGuard<'_> {
     }
 }
 
-/// Closes connections that were kept too long, or whose worker a new one waits for. Ends when none is left, and with
-/// the client.
-async fn reap_stale(shared: Weak<PoolInner>, interval: Duration) {
+/// Closes stale connections, and forgets the destinations that have neither a connection nor a request. Ends when none
+/// is left, and with the client.
+async fn reap_stale(shared: Weak<Mutex<PoolState>>, interval: Duration) {
     loop {
         tokio::time::sleep(interval).await;
         let Some(shared) = shared.upgrade() else { return };
-        let mut state = shared.state.locked();
+        let mut state = shared.locked();
         let now = Instant::now();
 
-        state.by_destination.retain(|_, connections| {
-            connections.retain(|connection| connection.is_usable(now) && !take_close_request(connection.peer));
-            keep_one_old_connection(connections, shared.keep_for, now);
-            !connections.is_empty()
+        state.by_destination.retain(|_, pool| {
+            // This comes first, because a request may put its connection back just before it ends.
+            let is_in_use = Arc::strong_count(pool) > 1;
+            pool.reap(now) || is_in_use
         });
         if state.by_destination.is_empty() {
             state.reaper = None;

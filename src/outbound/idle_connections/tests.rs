@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use super::*;
 use crate::model::receiver_signal::ReceiverSignal;
-use crate::outbound::{AddressPolicy, Reply};
+use crate::outbound::Reply;
 
 const ONE_WAY: Duration = Duration::from_millis(25);
 const SEND_TIMEOUT: Duration = Duration::from_secs(10);
@@ -89,9 +89,9 @@ impl World {
 
     async fn post(&self) -> Result<(), Reason> {
         let peer = SocketAddr::from(([127, 0, 0, 1], 443));
-        let addresses = [AddressPolicy::default().confined_to_this_machine().admit(peer).unwrap()];
+        let pool = self.pool.of(DESTINATION);
 
-        let mut result = self.pool.exchange(DESTINATION, &addresses, Request::default()).await;
+        let mut result = pool.exchange(&[peer], Request::default()).await;
         if let Err(ExchangeError::Unsent(request)) = result {
             self.handshakes.fetch_add(1, Ordering::Relaxed);
             let (near, far) = tokio::io::duplex(1024);
@@ -100,7 +100,7 @@ impl World {
         }
 
         let response = result.map_err(|_| Reason::Connection)?;
-        Reply::new(response, Instant::now(), Some((self.pool.clone(), DESTINATION.to_owned()))).map(drop)
+        Reply::new(response, Instant::now(), Some(pool)).map(drop)
     }
 
     async fn attempt(&self) -> ReceiverSignal {
@@ -143,7 +143,7 @@ async fn the_connection_to_a_receiver_that_announces_nothing_is_closed_after_kee
     assert_eq!(world.send(3, 3900).await, Counts { handshakes: 1, failures: 0 });
     assert_eq!(world.send(3, 5000).await, Counts { handshakes: 2, failures: 0 });
     assert_eq!(world.open_connections(), 0);
-    assert!(world.pool.0.state.locked().by_destination.is_empty());
+    assert!(world.pool.state.locked().by_destination.is_empty());
 }
 
 #[tokio::test(start_paused = true)]

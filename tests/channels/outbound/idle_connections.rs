@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use postrider::outbound::{AddressPolicy, Bytes, Destination, HeaderMap, HttpsClient, HttpsConfig, judge};
+use postrider_actors::internal::with_own_report;
 use postrider_actors::{Outcome, Reason};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpListener;
-use tokio::time::timeout;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::{sleep, timeout};
 
 use crate::clock;
 use support::outbound::{
@@ -86,23 +87,69 @@ async fn two_attempts_at_a_time_have_two_connections() {
 }
 
 #[tokio::test]
-async fn a_connection_is_not_reused_after_its_dns_record_changes() {
+async fn a_kept_connection_serves_one_more_request_after_its_dns_record_has_changed() {
+    clock::simulate();
+    for (later, expected) in [
+        (&["127.0.0.9"][..], Outcome::retry(Reason::Connection)), // no server listens there
+        (&["127.0.0.1", "127.200.0.1"], Outcome::failed(Reason::RefusedDestination)),
+    ] {
+        let ca = Ca::new();
+        let receiver = Receiver::start(ca.certify(&["rp.example"]), answers(9, &whole())).await;
+        let target = destination(&format!("https://rp.example:{}/", receiver.port()));
+        let dns =
+            Dns::start(move |_, _, before| Found::fleeting(if before == 0 { &["127.0.0.1"] } else { later })).await;
+        let client = client_asking(&ca, &dns);
+        assert_eq!(post_status(&client, &target).await, 200);
+
+        for outcome in [Outcome::Succeeded, expected] {
+            sleep(Duration::from_secs(1)).await;
+            assert_eq!(judge(&post(&client, &target).await), outcome);
+        }
+        assert_eq!((receiver.connections(), receiver.seen().len()), (1, 2));
+    }
+}
+
+#[tokio::test]
+async fn a_request_on_a_kept_connection_waits_for_no_name_server_and_reports_its_addresses() {
     clock::simulate();
     let ca = Ca::new();
     let receiver = Receiver::start(ca.certify(&["rp.example"]), answers(9, &whole())).await;
     let target = destination(&format!("https://rp.example:{}/", receiver.port()));
-    let dns = Dns::start(|_, _, before| match before {
-        0 | 1 => Found::fleeting(&["127.0.0.1"]),
-        2 => Found::fleeting(&["127.0.0.9"]), // no server listens there
-        _ => Found::fleeting(&["127.0.0.1", "127.200.0.1"]),
-    })
-    .await;
+    let dns =
+        Dns::start(|_, _, before| if before == 0 { Found::fleeting(&["127.0.0.1"]) } else { Found::Silence }).await;
     let client = client_asking(&ca, &dns);
-    assert_eq!(post_status(&client, &target).await, 200);
-    assert_eq!(post_status(&client, &target).await, 200);
-    assert_eq!(judge(&post(&client, &target).await), Outcome::retry(Reason::Connection));
-    assert_eq!(judge(&post(&client, &target).await), Outcome::failed(Reason::RefusedDestination));
-    assert_eq!((receiver.connections(), receiver.seen().len()), (1, 2));
+
+    for _ in 0..3 {
+        let (status, report) = with_own_report(timeout(Duration::from_secs(1), post_status(&client, &target))).await;
+        assert_eq!(status, Ok(200));
+        assert_eq!(report.addresses.as_deref(), Some(&[([127, 0, 0, 1], receiver.port()).into()][..]));
+        sleep(Duration::from_secs(1)).await;
+    }
+}
+
+#[tokio::test]
+async fn a_handshake_that_may_have_failed_for_its_session_is_made_again_without_one() {
+    let ca = Ca::new();
+    let closes = http("200 OK", &["Content-Length: 0", "Connection: close"], "");
+    let receiver = Receiver::answering(ca.certify(&["127.0.0.1"]), closes).await;
+    let front = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let target = destination(&format!("https://{}/", front.local_addr().unwrap()));
+    let port = receiver.port();
+    tokio::spawn(async move {
+        for passes in [true, false, true, false, true] {
+            let (mut near, _) = front.accept().await.unwrap();
+            if passes {
+                let mut far = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
+                tokio::spawn(async move { copy_bidirectional(&mut near, &mut far).await });
+            }
+        }
+    });
+
+    let client = client(&ca);
+    for expected in [Outcome::Succeeded, Outcome::Succeeded, Outcome::retry(Reason::Connection)] {
+        assert_eq!(judge(&post(&client, &target).await), expected);
+    }
+    assert_eq!(receiver.seen().len(), 2);
 }
 
 /// C45: the receiver closed the connection, or sent bytes without a request, such as a 408 after a long wait.
