@@ -92,6 +92,8 @@ pub struct ClaimFacts {
     pub delay_seconds: u32,
     /// False if the claim has seen that the channel has no hold, so that the attempt need not look for one.
     pub may_have_holds: bool,
+    /// Changes whenever the receiver does. `None` if the channel has not asked for it.
+    pub receiver_version: Option<i64>,
 }
 
 /// Compares the claims, whatever the attempts have done since.

@@ -49,6 +49,7 @@ pub struct ChannelPolicy {
     has_adaptive_limits: bool,
     is_mail: bool,
     has_one_provider: bool,
+    receiver_version_sql: Option<&'static str>,
 }
 
 impl ChannelPolicy {
@@ -73,6 +74,7 @@ impl ChannelPolicy {
             has_adaptive_limits: false,
             is_mail: false,
             has_one_provider: false,
+            receiver_version_sql: None,
         }
     }
 
@@ -162,6 +164,15 @@ impl ChannelPolicy {
 
     pub(crate) fn has_one_provider(&self) -> bool {
         self.has_one_provider
+    }
+
+    /// Lets the claim evaluate this `bigint` expression for each delivery `d`, as the lease's `receiver_version`.
+    pub(crate) fn with_receiver_version_sql(self, expression: &'static str) -> Self {
+        Self { receiver_version_sql: Some(expression), ..self }
+    }
+
+    pub(crate) fn receiver_version_sql(&self) -> Option<&'static str> {
+        self.receiver_version_sql
     }
 
     pub(crate) fn is_mail(&self) -> bool {

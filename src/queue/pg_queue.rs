@@ -129,6 +129,7 @@ impl PgQueue {
                 is_mail: policy.is_mail(),
                 has_one_provider: policy.has_one_provider(),
                 can_exceed_slots: policy.can_exceed_slots(),
+                receiver_version_sql: policy.receiver_version_sql(),
             };
             (policy.name().clone(), scheduling)
         });

@@ -13,6 +13,7 @@ use uuid::Uuid;
 
 use super::credentials::UnsealError;
 use super::secret::signatures;
+use super::targets::ENDPOINT_VERSION_SQL;
 use crate::channels::start_queue::{StartQueue, defer_for_overload};
 use crate::channels::webhook::{EndpointCache, FailureTracker, TargetEndpoint, WebhookKey};
 use crate::host::channel::{Channel, ChannelPolicy};
@@ -108,6 +109,7 @@ impl Channel for Webhook {
         ChannelPolicy::new(Self::channel_name())
             .with_default_slots_per_sender(SLOTS_PER_SENDER)
             .with_adaptive_limits(true)
+            .with_receiver_version_sql(ENDPOINT_VERSION_SQL)
             .with_max_age(Self::MAX_AGE)
             .with_limits(self.limits)
             .with_errors(DeclaredBy::Webhook.kinds())

@@ -1,7 +1,8 @@
 //! Gets the endpoints that attempts need. A message is never signed by a state that is older than itself, so one that
 //! follows a rotation has the new secret.
 //!
-//! One statement reads the endpoints of all attempts that wait, and they are kept for a second.
+//! One statement reads the endpoints of all attempts that wait, and they are kept for a second. A new message is
+//! younger than that, so its claim says whether the kept endpoint is still the present one.
 
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
@@ -23,16 +24,33 @@ use crate::model::mutex::IgnorePoison;
 use crate::outbound::{AddressPolicy, Destination};
 use crate::queue::{Reads, read_timeout_error};
 
-/// An attempt that begins this long after a change of its endpoint sees the change.
+/// A message that is claimed this long after a change of its endpoint sees the change.
 const CACHE_TTL: Duration = Duration::from_secs(1);
+/// How long an endpoint is used while the claims find its row unchanged. It depends on the time too: the secret from
+/// before a rotation signs this much longer.
+const UNCHANGED_TTL: Duration = Duration::from_secs(60);
+/// A cache with more endpoints keeps none beyond [`CACHE_TTL`].
+const MAX_LONG_LIVED_ENTRIES: usize = 10_000;
+
+/// The version of a new delivery's endpoint, for the claim. In a backlog, the cache serves without it. An owner that is
+/// no UUID must not fail the claim of all others.
+pub(super) const ENDPOINT_VERSION_SQL: &str = "
+    case when d.status_since > statement_timestamp() - interval '1 second'
+         then (select e.xmin::text::bigint
+                 from postrider.webhook_endpoints e
+                where e.id = case when translate(d.owner, '0123456789abcdef', '0000000000000000')
+                                       = '00000000-0000-0000-0000-000000000000'
+                                  then d.owner::uuid end) end";
 
 /// The part of an endpoint that a send needs.
 #[derive(Debug, sqlx::FromRow)]
 pub(crate) struct TargetEndpoint {
     #[sqlx(flatten)]
     pub(super) credentials: Credentials,
-    /// The database's time, in seconds since 1970. Receivers refuse a message whose time is minutes off.
-    pub(crate) now: i64,
+    /// The database's time of the read, in seconds since 1970.
+    now: i64,
+    /// The transaction that has last changed the row.
+    version: i64,
     /// For how many seconds it has accepted nothing; `None` if the last attempt succeeded.
     pub(super) failing_for: Option<i64>,
     /// The last URL that a customer's token set.
@@ -111,6 +129,17 @@ struct CacheState {
     entries: HashMap<EndpointId, (Arc<TargetEndpoint>, Instant)>,
     /// The next read also includes these endpoints, which are in use and expire soon.
     to_refresh: HashSet<EndpointId>,
+    swept_at: Option<Instant>,
+}
+
+impl CacheState {
+    fn remove_expired(&mut self, now: Instant) {
+        if self.swept_at.is_none_or(|at| now - at >= CACHE_TTL) {
+            let ttl = if self.entries.len() > MAX_LONG_LIVED_ENTRIES { CACHE_TTL } else { UNCHANGED_TTL };
+            self.entries.retain(|_, (_, read_at)| now - *read_at < ttl);
+            self.swept_at = Some(now);
+        }
+    }
 }
 
 impl EndpointCache {
@@ -122,6 +151,10 @@ impl EndpointCache {
     pub(super) async fn get_for_lease(&self, lease: &Lease) -> Result<Option<Arc<TargetEndpoint>>, QueueError> {
         // An owner that is not a UUID gives the nil id, which no endpoint has.
         let id = EndpointId(Uuid::try_parse(&lease.delivery.owner).unwrap_or_default());
+        if let Some(target) = lease.facts.receiver_version.and_then(|version| self.get_unchanged(id, version)) {
+            return Ok(Some(target));
+        }
+
         let target = match self.get(id, lease.age).await? {
             // The delivery may have just been redirected, and then needs the headers of the new URL.
             Some(cached) if cached.credentials.url != lease.delivery.destination => {
@@ -167,7 +200,7 @@ impl EndpointCache {
             connection.end(targets)?.into_iter().map(|target| (target.credentials.id, Arc::new(target))).collect();
 
         let mut state = self.state.locked();
-        state.entries.retain(|_, (_, read_at)| now - *read_at < CACHE_TTL);
+        state.remove_expired(now);
         state.entries.extend(targets.iter().map(|(id, target)| (*id, (Arc::clone(target), now))));
         drop(state);
         Ok(batch.answer(|id| targets.get(&id).cloned()))
@@ -176,6 +209,12 @@ impl EndpointCache {
     /// Makes the next attempt read the endpoint, because an outcome changes it.
     pub(super) fn invalidate(&self, id: EndpointId) {
         self.state.locked().entries.remove(&id);
+    }
+
+    fn get_unchanged(&self, id: EndpointId, version: i64) -> Option<Arc<TargetEndpoint>> {
+        let state = self.state.locked();
+        let (target, read_at) = state.entries.get(&id)?;
+        (target.version == version && read_at.elapsed() < UNCHANGED_TTL).then(|| Arc::clone(target))
     }
 
     fn get_cached(&self, id: EndpointId, asked_at: Instant, age: Duration) -> Option<Arc<TargetEndpoint>> {
@@ -196,7 +235,7 @@ async fn read_endpoints(connection: &mut PgConnection, ids: &[Uuid]) -> Result<V
     sqlx::query_as(concat!(
         "select ",
         credential_columns!(),
-        ", e.customer_url, e.owner as customer,
+        ", e.customer_url, e.owner as customer, e.xmin::text::bigint as version,
                 array(select pg_catalog.encode(r.digest, 'hex')
                         from pg_catalog.unnest(e.redirected_urls) r (digest)) as redirected_urls,
                 pg_catalog.date_part('epoch', pg_catalog.statement_timestamp())::bigint as now,
@@ -229,6 +268,7 @@ mod tests {
             let target = TargetEndpoint {
                 credentials,
                 now: 0,
+                version: 0,
                 failing_for: None,
                 customer_url: customer_url.map(Into::into),
                 customer: "acme".to_owned(),

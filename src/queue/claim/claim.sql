@@ -139,7 +139,7 @@ claimed as (
            -- Past its own maximum age it counts as older than any channel allows.
            (date_part('epoch', case when d.expires_at <= statement_timestamp() then interval '1000 years'
                                     else statement_timestamp() - d.status_since end) * 1000000)::bigint as age_micros,
-           d.expires_at,
+           d.expires_at, {receiver_version} as receiver_version,
            case when {for_mail}
                 then (select octet_length(b.content) from postrider.bodies b where b.id = d.event_id) end as body_bytes,
            -- An earlier attempt may have reached the receiver.
@@ -183,4 +183,5 @@ select beside.has_lanes, beside.has_postponed, beside.singles_left, beside.serve
 -- by_owner    each share is one owner's. Otherwise there is one share, of the whole channel
 -- listed      $12 is not empty
 -- for_mail    this is a mail channel. Otherwise $13 and $14 are null
+-- receiver_version is the channel's own expression, or null.
 -- d_is_old and other_is_old are false too, unless $16 is set. They then say whether that delivery came with the copy.

@@ -21,6 +21,7 @@
 use std::sync::{Arc, OnceLock};
 
 use chrono::{DateTime, Utc};
+use futures::TryStreamExt;
 use postrider_actors::internal::ClaimFacts;
 use sqlx::postgres::PgRow;
 use sqlx::{AssertSqlSafe, PgConnection, Row};
@@ -39,6 +40,7 @@ mod column {
     pub(super) const SINGLES_LEFT: usize = 2;
     pub(super) const SERVER_STARTED_AT: usize = 3;
     pub(super) const DELIVERY_START: usize = 4;
+    pub(super) const RECEIVER_VERSION: usize = 19;
 }
 
 /// Leases the deliveries that `request` asks for, under claim tokens that begin with `mark`.
@@ -47,13 +49,15 @@ pub(super) async fn lease_due_deliveries(
     context: &ClaimContext<'_>,
     request: &LeaseRequest,
     mark: TokenMark,
+    receiver_version: Option<&str>,
 ) -> Result<LeaseResult, sqlx::Error> {
     let owners: Vec<_> = request.shares.iter().map(|share| &*share.owner).collect();
     let slots: Vec<_> = request.shares.iter().map(|share| i64::from(share.slots)).collect();
     let ready_from: Vec<_> = request.shares.iter().map(|share| share.from).collect();
     let are_allowed: Vec<_> = request.shares.iter().map(|share| share.is_allowed).collect();
     let ClaimScope { fingerprint, old_mail } = &context.scope;
-    let rows = sqlx::query(AssertSqlSafe(context.state.claim_sql.get_or_build(request, old_mail.is_some())))
+    let sql = context.state.claim_sql.get_or_build(request, old_mail.is_some(), receiver_version);
+    let mut rows = sqlx::query(AssertSqlSafe(sql))
         .bind(context.channel.as_str()) // $1
         .bind(interval(context.lease)) // $2
         .bind(request.suspect.map(|(delivery, _)| delivery.as_uuid())) // $3
@@ -70,37 +74,39 @@ pub(super) async fn lease_due_deliveries(
         .bind(request.is_mail.then_some(request.max_body_bytes.is_none())) // $14
         .bind(fingerprint.as_deref()) // $15
         .bind(old_mail.map(OldMail::recorded_before)) // $16
-        .fetch_all(connection)
-        .await?;
+        .fetch(connection);
 
     // Every row has the facts about the channel, and there is one row even if nothing was claimed.
-    let first_row = rows.first().ok_or(sqlx::Error::RowNotFound)?;
+    let first_row = rows.try_next().await?.ok_or(sqlx::Error::RowNotFound)?;
     let facts = ChannelFacts {
         has_lanes: first_row.try_get(column::HAS_LANES)?,
         has_postponed: first_row.try_get(column::HAS_POSTPONED)?,
     };
     let singles_left = first_row.try_get(column::SINGLES_LEFT)?;
+    let searched_at = first_row.try_get("searched_at")?;
     let started_at: Option<DateTime<Utc>> = first_row.try_get(column::SERVER_STARTED_AT)?;
     if let Some(started_at) = started_at {
         // Only the first round sets this, so that the standby's confirmation notices a failover between two rounds.
         let _ = context.server_started_at.set(started_at);
     }
 
-    let mut claimed = Vec::with_capacity(rows.len());
-    for row in &rows {
-        let Some(mut delivery) = claimed_row::read_claimed_delivery(row, column::DELIVERY_START, context.channel)?
-        else {
-            continue;
-        };
-        if request.is_mail {
-            read_mail_facts(row, &mut delivery.lease.facts)?;
-            delivery.lease.facts.may_have_holds = facts.has_lanes;
-            delivery.facts.body_bytes = delivery.lease.facts.body_bytes;
+    // Each row is dropped before the next is read, because the payloads of a claim can take over 100 MiB.
+    let mut claimed = Vec::new();
+    let mut next_row = Some(first_row);
+    while let Some(row) = next_row {
+        if let Some(mut delivery) = claimed_row::read_claimed_delivery(&row, column::DELIVERY_START, context.channel)? {
+            delivery.lease.facts.receiver_version = row.try_get(column::RECEIVER_VERSION)?;
+            if request.is_mail {
+                read_mail_facts(&row, &mut delivery.lease.facts)?;
+                delivery.lease.facts.may_have_holds = facts.has_lanes;
+                delivery.facts.body_bytes = delivery.lease.facts.body_bytes;
+            }
+            claimed.push(delivery);
         }
-        claimed.push(delivery);
+        next_row = rows.try_next().await?;
     }
 
-    Ok(LeaseResult { claimed, facts, singles_left, searched_at: first_row.try_get("searched_at")? })
+    Ok(LeaseResult { claimed, facts, singles_left, searched_at })
 }
 
 fn read_mail_facts(row: &PgRow, facts: &mut ClaimFacts) -> Result<(), sqlx::Error> {
@@ -114,18 +120,18 @@ fn read_mail_facts(row: &PgRow, facts: &mut ClaimFacts) -> Result<(), sqlx::Erro
     Ok(())
 }
 
-/// The variants of `claim.sql` that one channel has used. Four switches give sixteen, and each is built only once.
+/// The variants of `claim.sql` that one channel has used. Five switches give 32, and each is built only once.
 #[derive(Debug, Default)]
 pub(in crate::queue) struct ClaimSqlCache {
-    variants: [OnceLock<Arc<str>>; 16],
+    variants: [OnceLock<Arc<str>>; 32],
 }
 
 impl ClaimSqlCache {
-    fn get_or_build(&self, request: &LeaseRequest, skips_old_mail: bool) -> Arc<str> {
+    fn get_or_build(&self, request: &LeaseRequest, skips_old_mail: bool, receiver_version: Option<&str>) -> Arc<str> {
         let by_owner = request.is_by_owner;
         let listed = !request.exempt.is_empty();
         let for_mail = request.is_mail;
-        let switches = [skips_old_mail, by_owner, listed, for_mail];
+        let switches = [receiver_version.is_some(), skips_old_mail, by_owner, listed, for_mail];
         let variant = switches.into_iter().fold(0, |variant, switch| 2 * variant + usize::from(switch));
 
         let text = self.variants[variant].get_or_init(|| {
@@ -138,6 +144,7 @@ impl ClaimSqlCache {
                 for_mail = for_mail,
                 d_is_old = d_is_old,
                 other_is_old = other_is_old,
+                receiver_version = receiver_version.unwrap_or("null::bigint"),
             );
             text.into()
         });

@@ -89,17 +89,24 @@ impl ClaimContext<'_> {
         // A search ahead follows a commit or the channel's own work, so the server was there just now. The full search
         // of each second tests its connection, and so notices a server that has vanished while the channel was idle.
         let mut skips_ping = self.search == Search::Ahead;
+        let mut receiver_version = self.state.policy.receiver_version_sql;
         loop {
             let mut guard = self.acquire_connection(skips_ping).await?;
-            let result = self.lease_on_connection(guard.get()?, slots).await;
+            // Boxed, because its state is large, and each future around it would hold it twice.
+            let result = Box::pin(self.lease_on_connection(guard.get()?, slots, receiver_version)).await;
             let is_closed = result.as_ref().is_err_and(|error| !classify_sqlx_error(error).refuses());
+            let is_denied = result.as_ref().is_err_and(may_come_from_policy);
             let result = guard.finish(result);
-            if !(skips_ping && is_closed) {
+
+            if skips_ping && is_closed {
+                // A ping would have replaced a session that the server has ended, without a pause or a warning.
+                skips_ping = false;
+            } else if is_denied && receiver_version.is_some() {
+                // A policy or a missing grant on the channel's table must not stop the claims. The attempts report it.
+                receiver_version = None;
+            } else {
                 return result;
             }
-
-            // A ping would have replaced a session that the server has ended, without a pause or a warning.
-            skips_ping = false;
         }
     }
 
@@ -107,6 +114,7 @@ impl ClaimContext<'_> {
         &self,
         connection: &mut PgConnection,
         slots: NonZeroUsize,
+        receiver_version: Option<&str>,
     ) -> Result<Vec<Lease>, sqlx::Error> {
         // An earlier round or a handover may have committed leases although its response was lost.
         self.queue.give_back_marked(connection, self.channel).await?;
@@ -118,7 +126,7 @@ impl ClaimContext<'_> {
             if self.state.with_scheduler(|scheduler, _| scheduler.channel_facts_mut().has_postponed) {
                 self.complete_postponed(connection).await?;
             }
-            let leases = self.run_plan(connection, granted, mark).await?;
+            let leases = self.run_plan(connection, granted, mark, receiver_version).await?;
             self.refund_rate_budget(connection, slots, granted, leases.len()).await?;
             Ok(leases)
         };
@@ -132,6 +140,7 @@ impl ClaimContext<'_> {
         connection: &mut PgConnection,
         slots: NonZeroUsize,
         mark: TokenMark,
+        receiver_version: Option<&str>,
     ) -> Result<Vec<Lease>, sqlx::Error> {
         let mut claim =
             self.state.with_scheduler(|scheduler, now| scheduler.begin_claim(slots.get(), self.search, now));
@@ -140,7 +149,7 @@ impl ClaimContext<'_> {
         // Most claims lock no lane. Each statement then commits by itself, which saves the round trips of a
         // transaction.
         while let Some(statement) = next.take_if(|statement| !statement.locks_lanes()) {
-            let result = self.run_statement(connection, statement, mark).await?;
+            let result = self.run_statement(connection, statement, mark, receiver_version).await?;
             next = self.apply_result_and_plan(&mut claim, result);
         }
 
@@ -148,7 +157,7 @@ impl ClaimContext<'_> {
         if next.is_some() {
             let mut transaction = connection.begin().await?;
             while let Some(statement) = next {
-                let result = self.run_statement(&mut transaction, statement, mark).await?;
+                let result = self.run_statement(&mut transaction, statement, mark, receiver_version).await?;
                 next = self.apply_result_and_plan(&mut claim, result);
             }
             transaction.commit().await?;
@@ -162,6 +171,7 @@ impl ClaimContext<'_> {
         connection: &mut PgConnection,
         statement: ClaimStatement,
         mark: TokenMark,
+        receiver_version: Option<&str>,
     ) -> Result<StatementResult, sqlx::Error> {
         let channel = self.channel;
         let policy = &self.state.policy;
@@ -189,9 +199,9 @@ impl ClaimContext<'_> {
                 let chosen = probes::choose_probes(connection, channel, owner_names(&owners), policy.max_age).await?;
                 StatementResult::Probes(chosen)
             }
-            ClaimStatement::Lease(request) => {
-                StatementResult::Leased(due::lease_due_deliveries(connection, self, &request, mark).await?)
-            }
+            ClaimStatement::Lease(request) => StatementResult::Leased(
+                due::lease_due_deliveries(connection, self, &request, mark, receiver_version).await?,
+            ),
             ClaimStatement::WriteLanes(updates) => {
                 lanes::write_updates(connection, channel, &updates).await?;
                 StatementResult::Written
@@ -321,6 +331,12 @@ impl KnownExtraWork {
     fn is_more_than(self, before: Self) -> bool {
         (self.claims_by_owner && !before.claims_by_owner) || (self.has_postponed && !before.has_postponed)
     }
+}
+
+/// Whether a missing grant or the condition of a policy can cause this error. An overloaded server gives other classes.
+fn may_come_from_policy(error: &sqlx::Error) -> bool {
+    let sqlstate = error.as_database_error().and_then(|error| error.code());
+    sqlstate.is_some_and(|code| ["22", "28", "42", "P0"].iter().any(|class| code.starts_with(class)))
 }
 
 fn owner_names(owners: &[Arc<str>]) -> Vec<&str> {

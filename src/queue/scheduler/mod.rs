@@ -68,6 +68,8 @@ pub(super) struct SchedulerPolicy {
     pub(super) has_one_provider: bool,
     /// Attempts may give their slots away while their receiver has room.
     pub(super) can_exceed_slots: bool,
+    /// The channel's part of `claim.sql`.
+    pub(super) receiver_version_sql: Option<&'static str>,
 }
 
 #[derive(Debug, Default)]

@@ -36,7 +36,7 @@ pub fn intercept_reads(table: &str, words: &str, action: &str) -> String {
          end $$;
          grant execute on function public.intercept to public;
          alter table {table} rename to intercepted;
-         create view {table} as select * from {schema}.intercepted where (select public.intercept());
+         create view {table} as select *, xmin from {schema}.intercepted where (select public.intercept());
          grant all on {table} to public;"
     )
 }

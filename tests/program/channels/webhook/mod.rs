@@ -577,7 +577,7 @@ async fn reads_of_the_endpoint(site: &WebhookFixture) -> i64 {
          grant usage on sequence public.reads to public;
          alter table postrider.webhook_endpoints rename to endpoints;
          create view postrider.webhook_endpoints as
-         select * from postrider.endpoints where nextval('public.reads') > 0;
+         select *, xmin from postrider.endpoints where nextval('public.reads') > 0;
          grant all on postrider.webhook_endpoints to public"
     );
     sqlx::raw_sql(sqlx::AssertSqlSafe(counted)).execute(site.database.pool()).await.unwrap();

@@ -13,7 +13,7 @@ async fn count_reads(site: &WebhookFixture, is_counted: &str) {
          grant usage on sequence public.reads to public;
          alter table postrider.webhook_endpoints rename to endpoints;
          create view postrider.webhook_endpoints as
-         select * from postrider.endpoints where case when {is_counted} then nextval('public.reads') > 0 else true end;
+         select *, xmin from postrider.endpoints where case when {is_counted} then nextval('public.reads') > 0 else true end;
          grant all on postrider.webhook_endpoints to public"
     );
     site.database.execute(&view).await;
@@ -42,6 +42,65 @@ async fn a_webhook_sees_the_rotation_just_before_it() {
 
     let signatures = site.messages().into_iter().map(|(headers, _)| headers["webhook-signature"].split(' ').count());
     assert_eq!(Vec::from_iter(signatures), [1, 2]);
+}
+
+#[tokio::test]
+async fn an_unchanged_endpoint_is_not_read_again_and_its_webhooks_have_the_present_time() {
+    let site = WebhookFixture::new(accepted()).await;
+    site.add("acme", &[]).await;
+    count_reads(&site, "current_query() like '%as failing_for%'").await;
+    let _serve = site.serve().await;
+    let timestamp = || site.messages().pop().unwrap().0["webhook-timestamp"].parse::<i64>().unwrap();
+
+    deliver_one(&site).await;
+    let first = timestamp();
+    let is_later = format!("select clock_timestamp() >= to_timestamp({first} + 2)");
+    eventually(TIMEOUT, "two seconds have passed", async || site.database.scalar(&is_later).await).await;
+
+    // A message that a busy machine claims late reads its endpoint, as one of a backlog does.
+    eventually(TIMEOUT, "a message needs no read", async || {
+        let before = reads(&site).await;
+        deliver_one(&site).await;
+        reads(&site).await == before
+    })
+    .await;
+    assert!(timestamp() >= first + 2);
+}
+
+#[tokio::test]
+async fn a_webhook_obeys_the_hold_and_the_removal_just_before_it() {
+    let site = WebhookFixture::new(accepted()).await;
+    let held = site.add("acme", &[]).await;
+    site.add("globex", &[]).await;
+    let _serve = site.serve().await;
+    deliver_one(&site).await;
+    site.send("globex", "invoice.paid", json!(1)).await;
+    eventually(TIMEOUT, "it arrives", async || site.messages().len() == 2).await;
+
+    site.webhooks(&["hold", &held]).await.ok();
+    site.send("acme", "invoice.paid", json!(2)).await;
+    let remove = "select postrider.send_webhook('globex', 'invoice.paid', '2');
+                  delete from postrider.webhook_endpoints where owner = 'globex'";
+    site.database.execute(remove).await;
+
+    let is_cancelled = "select exists (select from postrider.deliveries where status = 'cancelled')";
+    eventually(TIMEOUT, "the later one is cancelled", async || site.database.scalar(is_cancelled).await).await;
+    let attempts = "select attempt from postrider.deliveries where status = 'pending' and payload ->> 'data' = '2'";
+    assert_eq!((site.database.scalar::<i32>(attempts).await, site.messages().len()), (0, 2));
+}
+
+#[tokio::test]
+async fn a_policy_that_fails_on_the_endpoints_defers_their_webhooks_and_stops_no_claim() {
+    let site = WebhookFixture::new(accepted()).await;
+    site.add("acme", &[]).await;
+    let _serve = site.serve().await;
+
+    let policy = "select postrider.send_webhook('acme', 'invoice.paid', '1');
+                  alter table postrider.webhook_endpoints enable row level security, force row level security;
+                  create policy tenant on postrider.webhook_endpoints using (owner = current_setting('app.customer'))";
+    site.database.execute(policy).await;
+    let is_deferred = "select coalesce(last_error = 'database', false) from postrider.deliveries";
+    eventually(TIMEOUT, "it is deferred", async || site.database.scalar(is_deferred).await).await;
 }
 
 #[tokio::test]
