@@ -8,9 +8,14 @@ create or replace function postrider.erase_deliveries(ids uuid[]) returns void
     set enable_seqscan = off set enable_indexscan = on set enable_nestloop = on set enable_sort = on set jit = off
 as $$
 declare
-    bodies uuid[] := array(
-        select b.id from postrider.bodies b where b.id = any (array(select d.event_id from postrider.deliveries d where d.id = any (ids))));
+    bodies uuid[];
 begin
+    -- Most people have none, and planning the statements below takes milliseconds.
+    if cardinality(ids) = 0 then
+        return;
+    end if;
+    bodies := array(
+        select b.id from postrider.bodies b where b.id = any (array(select d.event_id from postrider.deliveries d where d.id = any (ids))));
     -- A key that lags (see draw_ordinals) must count its deliveries before any of them ends.
     update postrider.delivery_orderings o set draws = 0
       from postrider.deliveries d
