@@ -24,6 +24,8 @@ use crate::queue::{CallPriority, PgQueue};
 const NOTIFY_CHANNEL: &str = "postrider_wake";
 /// Precedes the name of a channel whose deliveries have come back behind the cursor.
 const BEHIND_CURSOR_PREFIX: &str = "behind:";
+/// Precedes the owner of a new delivery, in a notification for one channel: see `postrider.wake_words`.
+const OWNER_PREFIX: &str = "owner:";
 /// Commits within this time share the next notification.
 const MIN_NOTIFY_INTERVAL: Duration = Duration::from_millis(10);
 const RECONNECT_DELAY: Duration = Duration::from_secs(2);
@@ -217,6 +219,8 @@ impl Waker {
 
     fn wake_from_payload(&self, payload: &str, queue: &PgQueue, channels: &[ChannelName]) {
         let Some(engine) = self.0.engine.get() else { return };
+        let owner = payload.split(',').find_map(|word| word.strip_prefix(OWNER_PREFIX));
+
         for word in payload.split(',') {
             let behind = word.strip_prefix(BEHIND_CURSOR_PREFIX);
             let Some(channel) = channels.iter().find(|known| known.as_str() == behind.unwrap_or(word)) else {
@@ -225,6 +229,7 @@ impl Waker {
             if behind.is_some() {
                 queue.rewind_cursors(channel, None);
             }
+            queue.note_hint(channel, owner);
             engine.hint(channel);
         }
     }

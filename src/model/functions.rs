@@ -1,7 +1,7 @@
 //! The SQL functions of this release. The text of each stands in `migrations/functions`.
 
 /// Raise this with every change of a function. `migrate` replaces only functions of a lower revision.
-pub(crate) const REVISION: i32 = 29;
+pub(crate) const REVISION: i32 = 30;
 
 /// A function's name without its schema, and the statement that creates or replaces it.
 pub(crate) type SqlFunction = (&'static str, &'static str);
@@ -111,6 +111,7 @@ pub(crate) const QUEUE_FUNCTIONS: &[SqlFunction] = sql_functions! {
         "sends_current_state",
         "this_database",
         "wake_channel",
+        "wake_words",
         "without_content",
     ]
 };

@@ -207,6 +207,11 @@ impl PgQueue {
         guard.finish(result).map(drop)
     }
 
+    /// Notes a notification for the channel, and the owner that it names.
+    pub(crate) fn note_hint(&self, channel: &ChannelName, owner: Option<&str>) {
+        self.channel_state(channel).with_scheduler(|scheduler, _| scheduler.note_hint(owner));
+    }
+
     pub(crate) fn connection_counts(&self) -> Connections {
         self.pool.connection_counts()
     }

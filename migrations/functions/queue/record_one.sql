@@ -30,7 +30,7 @@ begin
                 new_metadata, trace, case when postrider.is_urgent_mail(of_channel) then postrider.call_this_database() end)
      returning case when (select c.watched_until > statement_timestamp() + interval '1 second'
                             from postrider.channels c where c.name = of_channel) is not true
-                    then postrider.wake_channel(of_channel) end into woken;
+                    then postrider.wake_channel(postrider.wake_words(of_channel, of_owner)) end into woken;
     else
         loop
             token := postrider.cancel_replaced(of_channel, replaced_key);

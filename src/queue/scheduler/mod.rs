@@ -8,6 +8,7 @@
 mod body_size;
 mod busy_polling;
 mod extension;
+mod hint;
 mod lane;
 mod outages;
 mod plan;
@@ -35,6 +36,7 @@ use self::body_size::{BodyRoom, BodySize};
 use self::busy_polling::BusyPolling;
 pub(super) use self::busy_polling::POLLING_PROMISE_DURATION;
 use self::extension::SLOW_RESPONSE;
+use self::hint::Hint;
 pub(super) use self::lane::{FIRST_PROBE_DELAY, Lane, LaneState, LaneUpdate, PROBE_INTERVAL};
 pub(super) use self::outages::{EndedOutages, OutageScope};
 pub(super) use self::plan::ClaimProgress;
@@ -89,6 +91,7 @@ pub(super) struct Scheduler {
     has_mail_backlog: bool,
     next_poll_at: Option<Instant>,
     busy_polling: BusyPolling,
+    hint: Hint,
     /// Used if the channel has one provider. Otherwise each receiver has its own.
     provider_outage: OutageDetector,
     ended_outages: EndedOutages,
@@ -254,6 +257,11 @@ impl Scheduler {
     /// Whether a key of this owner must give its slot back, and gets no handover.
     pub(super) fn must_yield(&self, owner: &str) -> bool {
         self.turns.must_yield(owner)
+    }
+
+    /// Notes a notification, and the owner that it names.
+    pub(super) fn note_hint(&mut self, owner: Option<&str>) {
+        self.hint.add(owner);
     }
 
     /// Makes the next claim begin no later than `to`, or at the front.

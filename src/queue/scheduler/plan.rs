@@ -15,6 +15,7 @@ use postrider_actors::{DeliveryId, Lease, Search};
 use super::Scheduler;
 use super::body_size::BodySize;
 use super::busy_polling::FAST_POLL_INTERVAL;
+use super::hint::{Hint, SEARCH_AFTER_HINT};
 use super::lane::{Lane, LaneAllowance, LaneState, LaneUpdate};
 use super::statement::*;
 use super::turns::{ClaimedShare, OwnerPreference};
@@ -78,6 +79,8 @@ pub(in crate::queue) struct ClaimProgress {
     largest: BodySize,
     /// More slots are free than it may fill.
     leaves_slots: bool,
+    /// It serves the owner that a notification has named, and looks for no other.
+    has_skipped_find: bool,
 
     /// The step that was planned last.
     step: ClaimStep,
@@ -127,6 +130,7 @@ impl Scheduler {
             from: if is_full_search { None } else { cursor.position },
             largest: room.largest,
             leaves_slots: slots > room.max_deliveries,
+            has_skipped_find: false,
             step: steps[0],
             step_began: now,
             steps_left: steps,
@@ -168,7 +172,9 @@ impl Scheduler {
         let max_body_bytes = claim.largest.max_bytes();
         match claim.step {
             ClaimStep::Find => {
-                Some(ClaimStatement::Find { from: claim.from, rows: claim.rows_to_find(), max_body_bytes })
+                claim.has_skipped_find = self.follow_hint(claim);
+                let find = ClaimStatement::Find { from: claim.from, rows: claim.rows_to_find(), max_body_bytes };
+                (!claim.has_skipped_find).then_some(find)
             }
             ClaimStep::Sweep => {
                 self.turns.begin_sweep_step(now).map(|after| ClaimStatement::Sweep { after, max_body_bytes })
@@ -181,6 +187,17 @@ impl Scheduler {
             ClaimStep::LeaseShares => self.plan_lease_in_turns(claim, now).map(ClaimStatement::Lease),
             ClaimStep::WriteLanes => claim.changed_lanes().map(ClaimStatement::WriteLanes),
         }
+    }
+
+    /// Puts the owner that a notification has named in line. False if the claim must search instead.
+    fn follow_hint(&mut self, claim: &ClaimProgress) -> bool {
+        let (Hint::Owner(owner), Some(from)) = (std::mem::take(&mut self.hint), claim.from) else { return false };
+        let is_added = claim.in_turns && self.turns.add_named_owner(owner, from);
+        if is_added {
+            // The claim may have had other reasons too, so a stream of hints must not put the search off.
+            self.hint = Hint::Search;
+        }
+        is_added
     }
 
     /// Chooses the paced owners whose lanes the claim asks.
@@ -334,6 +351,11 @@ impl Scheduler {
         } else if !claim.claimed.is_empty() {
             self.poll_after(ACTIVE_POLL_INTERVAL, now);
         }
+        if claim.has_skipped_find {
+            // An owner that got nothing may have a lane to ask.
+            self.poll_after(if claim.claimed.is_empty() { Duration::ZERO } else { SEARCH_AFTER_HINT }, now);
+        }
+
         let leases = self.begin_attempts(claim.claimed, lease, now);
         self.poll_at_next_turn(now);
         leases
@@ -406,6 +428,32 @@ fn non_empty<T>(items: impl IntoIterator<Item = T>) -> Option<Vec<T>> {
 mod tests {
     use super::*;
     use crate::queue::scheduler::SchedulerPolicy;
+
+    /// Runs a claim that finds nothing. Returns whether it searched, and the wait until the next one.
+    fn claim_after(scheduler: &mut Scheduler, hints: &[Option<&str>], now: Instant) -> (bool, Option<Duration>) {
+        hints.iter().for_each(|owner| scheduler.note_hint(*owner));
+        scheduler.clear_next_poll();
+        let mut claim = scheduler.begin_claim(32, Search::Ahead, now);
+        let has_searched = matches!(scheduler.next_statement(&mut claim, now), Some(ClaimStatement::Find { .. }));
+        if has_searched {
+            let newest = NewestDueOwners { owners: Vec::new(), at: DateTime::UNIX_EPOCH, facts: scheduler.facts };
+            scheduler.apply_result(&mut claim, StatementResult::Found(newest), now);
+        }
+        scheduler.finish_claim(claim, Duration::from_secs(60), now);
+        (has_searched, scheduler.time_until_next_poll(now))
+    }
+
+    #[test]
+    fn only_a_single_named_owner_spares_the_search_and_never_twice_in_a_row() {
+        let policy = SchedulerPolicy { slots: 32, is_adaptive: true, ..SchedulerPolicy::default() };
+        let (scheduler, now) = (&mut Scheduler::new(policy), Instant::now());
+        claim_after(scheduler, &[], now);
+
+        assert_eq!(claim_after(scheduler, &[Some("ann")], now), (false, Some(Duration::ZERO)));
+        assert_eq!(claim_after(scheduler, &[Some("bob")], now), (true, None));
+        assert_eq!(claim_after(scheduler, &[Some("ann"), Some("bob")], now), (true, None));
+        assert_eq!(claim_after(scheduler, &[Some("ann"), None], now), (true, None));
+    }
 
     #[test]
     fn the_test_message_of_a_held_owner_takes_one_of_the_claims_slots() {

@@ -301,6 +301,16 @@ impl SlotAllocator {
         self.sweep.is_wanted |= !is_complete;
     }
 
+    /// Puts an owner in line for one delivery `from` this position on. False if it is in line already.
+    pub(super) fn add_named_owner(&mut self, owner: String, from: DateTime<Utc>) -> bool {
+        let is_new = self.owners.get(owner.as_str()).is_none_or(|known| known.waiting.is_none());
+        if is_new {
+            let due = DueOwner { owner, first_ready_at: from, last_recorded_at: from, seen: 1, is_paced: false };
+            self.enqueue_owner(&due, Some(from), due.seen);
+        }
+        is_new
+    }
+
     /// The owner that a step of the sweep should begin after, if one is due.
     pub(super) fn begin_sweep_step(&mut self, now: Instant) -> Option<String> {
         if self.has_too_many_waiting(now) { None } else { self.sweep.begin_step(now) }

@@ -10,7 +10,7 @@ use sqlx::{AssertSqlSafe, PgConnection};
 use crate::schema::migrations::sources;
 
 /// The revision in `src/model/functions.rs`, and the start of a digest of the functions that it stands for.
-const REVISION: (i32, &str) = (29, "57600213");
+const REVISION: (i32, &str) = (30, "0d7c100f");
 
 const REPLACED: &str = "create or replace function postrider.new_id() returns uuid language sql as 'select null::uuid'";
 

@@ -228,7 +228,7 @@ fn no_world_starves_an_owner_or_loses_a_message() {
 }
 
 #[test]
-fn a_lone_message_takes_two_statements_and_a_burst_keeps_to_the_window() {
+fn a_lone_message_takes_one_statement_and_a_burst_keeps_to_the_window() {
     let receiver = world::SimulatedReceiver { latency: SECOND / 10, ..world::SimulatedReceiver::default() };
     let mut world = World { replicas: 1, slots: 768, receivers: vec![receiver], ..World::from_seed(0) };
     world.messages.clear();
@@ -238,7 +238,7 @@ fn a_lone_message_takes_two_statements_and_a_burst_keeps_to_the_window() {
 
     let sent = replicas::simulate(&world, None).sent;
     let statements_before = |id: usize| (sent[id][0].began - world.messages[id].committed).as_millis() - 1;
-    assert_eq!(statements_before(0), 2);
+    assert_eq!(statements_before(0), 1);
     assert_eq!((1..=10).filter(|id| statements_before(*id) <= 2).count(), 4);
 }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use postrider_actors::internal::WaitLimits;
 use postrider_actors::{Backoff, Ended, Lease, Outcome, Reason, Search, Settled, Status, Verdict};
 
-use super::table::{LEASE_DURATION, SimulatedTables};
+use super::table::{LEASE_DURATION, SimulatedTables, owner_name};
 use super::world::{LoadByServer, World};
 use crate::queue::outcome::write::wait_of;
 use crate::queue::scheduler::*;
@@ -161,7 +161,11 @@ impl Simulation<'_> {
                 };
                 if self.world.messages[id].after.is_none_or(has_arrived) {
                     self.table.make_claimable(id, self.world.messages[id].recorded);
-                    (0..self.world.replicas).for_each(|replica| self.request_poll(replica, Search::Ahead));
+                    let owner = owner_name(self.world.messages[id].owner);
+                    for replica in 0..self.world.replicas {
+                        self.replicas[replica].scheduler.note_hint(Some(&owner));
+                        self.request_poll(replica, Search::Ahead);
+                    }
                 }
             }
             SimulationEvent::EndHold(owner) => self.table.end_hold(owner),

@@ -140,7 +140,7 @@ async fn a_short_way_wakes_its_channel_unless_that_is_watched_or_the_host_has_sw
         loop {
             match listener.recv().await.unwrap().payload() {
                 "the end" => return woken.join(" "),
-                channel => woken.push(channel.to_owned()),
+                words => woken.extend(words.split(',').next().map(str::to_owned)),
             }
         }
     };
@@ -150,4 +150,22 @@ async fn a_short_way_wakes_its_channel_unless_that_is_watched_or_the_host_has_sw
                  values ('email', '1 day', '{}', now(), 'infinity'), ('webhook', '1 day', '{}', now(), now())";
     assert_eq!(woken_after(watch).await, "webhook backchannel_logout backchannel_logout");
     assert_eq!(woken_after("set postrider.notify = off").await, "");
+}
+
+#[tokio::test]
+async fn a_notification_names_only_the_first_endpoint_of_a_transaction_and_no_person() {
+    let database = support::database().await;
+    let mut listener = PgListener::connect_with(database.pool()).await.unwrap();
+    listener.listen("postrider_wake").await.unwrap();
+    let calls = "insert into postrider.webhook_endpoints (id, owner, url, event_types)
+                 select ('00000000-0000-0000-0000-00000000000' || n)::uuid, n, 'https://shop.example/', '{*}'
+                   from generate_series(1, 9) n;
+                 select postrider.send_mail(array['ada@rcpt.example'], 'Hello', 'Text');
+                 select postrider.send_webhook(n::text, 'invoice.paid', '{}') from generate_series(1, 9) n;
+                 notify postrider_wake, 'the end'";
+    database.execute(calls).await;
+
+    for expected in ["email", "webhook,owner:00000000-0000-0000-0000-000000000001", "webhook", "the end"] {
+        assert_eq!(listener.recv().await.unwrap().payload(), expected);
+    }
 }

@@ -187,10 +187,10 @@ async fn no_notification_is_sent_while_a_channel_is_watched_or_the_host_has_swit
     };
     assert!(is_notified(&mut connection).await);
     let many = "select postrider.enqueue('laws', 'ann', 'https://a.example', '{\"n\": 1}', delay => '1 microsecond')
-                  from generate_series(1, 60)";
+                  from generate_series(1, 99)";
     sqlx::query(many).execute(&mut connection).await.unwrap();
-    // A channel is busy with 50 deliveries in a second, so one claim takes all. The next one makes the promise.
-    assert_eq!(postgres.claim("laws").await.len(), 61);
+    // A channel is busy with 100 deliveries in a second, so one claim takes all. The next one makes the promise.
+    assert_eq!(postgres.claim("laws").await.len(), 100);
     assert!(claimed(&postgres).await.is_empty());
     assert!(!is_notified(&mut connection).await);
     let soon = Duration::from_millis(20);

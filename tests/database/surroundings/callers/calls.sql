@@ -57,7 +57,7 @@ select postrider.send_mail(array['Ida@rcpt.example'::label], 'Hi', 'Hello', send
 select postrider.send_mail(array['Ida@rcpt.example'::label], sealed => pg_catalog.decode(pg_catalog.repeat('01', 3000), 'hex'), max_age => '200 days')
 select postrider.send_mail_in_full(array['Ida@rcpt.example'::label], 'Hi', 'Hello', null, null, null, null, null, null, null, null, null, null, null, null, null, null, null, null, null, null)
 select postrider.key_of_mail('Code'::label, 'Ida@rcpt.example'), postrider.wake_channel('letters'::label), postrider.this_database() is null, postrider.call_this_database() is null
-select postrider.is_urgent_mail('email'::label), postrider.mail_recipient('{"message": {"address": "Ida@rcpt.example"}}'::jsonb)
+select postrider.wake_words('letters'::label, 'ida'::label), postrider.is_urgent_mail('email'::label), postrider.mail_recipient('{"message": {"address": "Ida@rcpt.example"}}'::jsonb)
 select postrider.log_out_client('Shop'::label, 'https://shop.example/out'::label, 'Ida')
 select postrider.log_out_client_in_full('Shop'::label, 'https://shop.example/out'::label, 'Ida', null, null, null)
 select postrider.check_mail_attachments('[{"filename": "ü", "content": "YQ==", "content_type": "a/b; c=d"}]'::jsonb) is null
