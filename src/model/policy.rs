@@ -45,6 +45,7 @@ pub struct ChannelPolicy {
     built_in_errors: &'static [ErrorKind],
     service: ChannelServingState,
     default_slots_per_sender: NonZeroUsize,
+    extra_slots_per_sender: usize,
     can_exceed_slots: bool,
     has_adaptive_limits: bool,
     is_mail: bool,
@@ -70,6 +71,7 @@ impl ChannelPolicy {
             built_in_errors: &[],
             service: ChannelServingState::default(),
             default_slots_per_sender: NonZeroUsize::MIN,
+            extra_slots_per_sender: 0,
             can_exceed_slots: false,
             has_adaptive_limits: false,
             is_mail: false,
@@ -195,7 +197,7 @@ impl ChannelPolicy {
     /// [`EngineConfig::slots_per_sender`](postrider_actors::EngineConfig::slots_per_sender) are used too.
     pub fn with_least_slots_per_sender(mut self, slots: NonZeroUsize) -> Self {
         self.timing.least_slots_per_sender = Some(slots);
-        self.exceeding_slots(false)
+        self.exceeding_slots(false).with_extra_slots_per_sender(0)
     }
 
     /// Gives each of the channel's two senders this many slots if
@@ -203,7 +205,17 @@ impl ChannelPolicy {
     /// fewer if the process may not open enough files. In a mail channel, this call and
     /// [`Self::with_least_slots_per_sender`] make the slots a fixed limit, which its own default is not.
     pub fn with_default_slots_per_sender(self, slots: NonZeroUsize) -> Self {
-        Self { default_slots_per_sender: slots, ..self }.exceeding_slots(false)
+        Self { default_slots_per_sender: slots, ..self }.exceeding_slots(false).with_extra_slots_per_sender(0)
+    }
+
+    /// Adds slots to the default that only further servers can use, and only for small payloads. Setting the slots
+    /// removes them, because a number that the host has chosen is a limit.
+    pub(crate) fn with_extra_slots_per_sender(self, extra_slots_per_sender: usize) -> Self {
+        Self { extra_slots_per_sender, ..self }
+    }
+
+    pub(crate) fn extra_slots_per_sender(&self) -> usize {
+        self.extra_slots_per_sender
     }
 
     /// Sets whether attempts may give their slots away while their receiver has room. Setting the slots ends that,
@@ -291,6 +303,8 @@ impl ChannelPolicy {
     pub fn for_engine(&self) -> postrider_actors::ChannelPolicy {
         let mut policy = postrider_actors::ChannelPolicy::new(self.name.clone(), self.max_age);
         policy.timing = self.timing;
+        policy.timing.least_slots_per_sender =
+            self.least_slots_per_sender().map(|slots| slots.saturating_add(self.extra_slots_per_sender));
         policy
     }
 }

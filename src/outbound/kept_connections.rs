@@ -15,9 +15,9 @@ use super::exchange::Http1Connection;
 use super::open_files::max_idle_connections;
 use crate::model::mutex::IgnorePoison;
 
-/// Unread bodies may take half of these. The other half must hold the largest window, or a busy receiver would need
+/// Unread bodies take up to 512 of these. The others must be as many as the slots of webhooks, or a backlog would need
 /// new handshakes all the time.
-const MAX_KEPT_CONNECTIONS: usize = 1024;
+const MAX_KEPT_CONNECTIONS: usize = 2560;
 /// An idle connection evicts none that was used more lately. If more receivers take turns than the pool holds, each
 /// connection would otherwise be evicted just before its next use.
 const MIN_IDLE_FOR_EVICTION: Duration = Duration::from_secs(4);

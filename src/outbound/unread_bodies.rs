@@ -21,10 +21,12 @@ use crate::model::mutex::IgnorePoison;
 /// As many as a full window, which does not count these bodies. Further bodies show as latency, so the window is not
 /// extended for handlers that only seem quick.
 const MAX_PLACES_PER_OWNER: u32 = 64;
+/// All of them may keep handlers of one server busy.
+const MAX_PLACES: usize = 512;
 
-/// The places of the process. They count as kept connections, and leave half of those to the receivers that end their
-/// bodies.
-static PLACES: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(max_kept_connections() / 2));
+/// The places of the process. They count as kept connections, and leave at least half of those to the receivers that
+/// end their bodies.
+static PLACES: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(MAX_PLACES.min(max_kept_connections() / 2)));
 
 /// Reads the rest of a body, within its limits. Dropping it closes the connection.
 pub(crate) type UnreadBody = BoxFuture<'static, ()>;

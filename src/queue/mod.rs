@@ -129,6 +129,7 @@ pub(crate) use self::owners::holds::{
 pub(crate) use self::owners::holds::{hold_with_kind, is_held_with_customer, lock_hold};
 pub(crate) use self::owners::probes::make_next_probe;
 pub use self::pg_queue::PgQueue;
+pub(crate) use self::pg_queue::SlotCounts;
 pub(crate) use self::reads::{MAX_READ_CONNECTIONS, READ_RETRY_DELAY, defer_after_read_error, read_timeout_error};
 pub use self::reads::{Reading, Reads};
 pub(crate) use self::replicas::heartbeat::{was_ever_served, was_ever_served_from};

@@ -43,6 +43,13 @@ const LOG_TARGET: &str = "postrider::queue";
 const AUDIT_STATEMENT_TIMEOUT: Duration = Duration::from_secs(2);
 const LOCKED_OUTCOMES_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The slots of both senders of a channel.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SlotCounts {
+    pub(crate) base: usize,
+    pub(crate) extra: usize,
+}
+
 /// The queue that the actors use, over a connection pool of Postrider's own.
 ///
 /// Most hosts never build one, because [`Postrider::builder`] does.
@@ -116,14 +123,15 @@ impl PgQueue {
     /// those, `are_slots_set`.
     pub(crate) fn with_policies<'a>(
         self,
-        policies: impl Iterator<Item = (&'a crate::model::policy::ChannelPolicy, usize)>,
+        policies: impl Iterator<Item = (&'a crate::model::policy::ChannelPolicy, SlotCounts)>,
         are_slots_set: bool,
     ) -> Self {
         let policies = policies.map(|(policy, slots)| {
             let scheduling = SchedulerPolicy {
                 limits: policy.limits(),
                 max_age: Some(policy.max_age()),
-                slots: u32::try_from(slots).unwrap_or(u32::MAX),
+                slots: u32::try_from(slots.base).unwrap_or(u32::MAX),
+                extra_slots: u32::try_from(slots.extra).unwrap_or(0),
                 are_slots_set,
                 is_adaptive: policy.has_adaptive_limits(),
                 is_mail: policy.is_mail(),

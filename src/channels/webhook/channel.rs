@@ -26,8 +26,10 @@ use crate::outbound::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use crate::outbound::{HeaderMap, HttpsClient, Reply, judge, pass_on_trace};
 use crate::queue::{Effect, Reads, defer_after_read_error};
 
-/// Enough to keep two cores busy with endpoints that take 100 ms. The largest messages must fit into 512 MiB.
+/// One server may get all of these at once, and the largest messages in all of them must fit into 512 MiB.
 const SLOTS_PER_SENDER: NonZeroUsize = NonZeroUsize::new(384).unwrap();
+/// With these, the slots keep two cores busy with many servers that take 100 ms.
+const EXTRA_SLOTS_PER_SENDER: usize = 640;
 
 const ID_HEADER: HeaderName = HeaderName::from_static("webhook-id");
 const TIMESTAMP_HEADER: HeaderName = HeaderName::from_static("webhook-timestamp");
@@ -108,6 +110,7 @@ impl Channel for Webhook {
     fn policy(&self) -> ChannelPolicy {
         ChannelPolicy::new(Self::channel_name())
             .with_default_slots_per_sender(SLOTS_PER_SENDER)
+            .with_extra_slots_per_sender(EXTRA_SLOTS_PER_SENDER)
             .with_adaptive_limits(true)
             .with_receiver_version_sql(ENDPOINT_VERSION_SQL)
             .with_max_age(Self::MAX_AGE)

@@ -8,6 +8,7 @@
 mod body_size;
 mod busy_polling;
 mod extension;
+mod extra_slots;
 mod hint;
 mod lane;
 mod outages;
@@ -36,6 +37,7 @@ use self::body_size::{BodyRoom, BodySize};
 use self::busy_polling::BusyPolling;
 pub(super) use self::busy_polling::POLLING_PROMISE_DURATION;
 use self::extension::SLOW_RESPONSE;
+use self::extra_slots::CountedRequest;
 use self::hint::Hint;
 pub(super) use self::lane::{FIRST_PROBE_DELAY, Lane, LaneState, LaneUpdate, PROBE_INTERVAL};
 pub(super) use self::outages::{EndedOutages, OutageScope};
@@ -58,8 +60,10 @@ pub(super) struct SchedulerPolicy {
     pub(super) limits: Limits,
     /// `None` for a channel that is not registered here.
     pub(super) max_age: Option<Duration>,
-    /// The slots of both senders.
+    /// The base slots of both senders.
     pub(super) slots: u32,
+    /// The [further slots](extra_slots) of both, which only healthy receivers at other servers can use.
+    pub(super) extra_slots: u32,
     /// The host has chosen their number, so one receiver may grow into all of them.
     pub(super) are_slots_set: bool,
     /// Each owner is a receiver, whose window and pause follow its responses.
@@ -105,6 +109,8 @@ struct InFlightAttempt {
     number: u32,
     /// `None` once its owner's slot is free again.
     window_at_start: Option<WindowSnapshot>,
+    /// `None` by then too, and in a channel without extra slots.
+    request: Option<CountedRequest>,
     /// An attempt whose outcome is never stored counts until then.
     lease_ends: Instant,
     claimed_at: Instant,
@@ -125,6 +131,7 @@ impl Scheduler {
         let owners: Vec<_> = claimed.iter().map(|row| self.turns.add_attempt(&row.lease.delivery.owner)).collect();
         let begin = |(ClaimedDelivery { lease: mut granted, facts }, owner): (ClaimedDelivery, Arc<str>)| {
             let window_at_start = self.turns.begin_attempt(&owner);
+            let request = self.turns.count_request(&owner, &granted.delivery);
             self.turns.observe_request(&owner, &granted.delivery, now);
             if self.turns.receiver_mut(&owner).is_some_and(|receiver| receiver.is_paused) {
                 // The wait of a probe says nothing about this process, and must not raise the alert for slow claims.
@@ -135,6 +142,7 @@ impl Scheduler {
                 owner,
                 number: granted.attempt_since_retry,
                 window_at_start,
+                request,
                 lease_ends: now + lease,
                 claimed_at: now,
                 facts,
@@ -228,6 +236,9 @@ impl Scheduler {
         let Some(attempt) = self.attempts.get_mut(&token) else { return };
         let Some(window_at_start) = attempt.window_at_start.take() else { return };
         let owner = Arc::clone(&attempt.owner);
+        if let Some(request) = attempt.request.take() {
+            self.turns.end_request(&owner, &request, ended.and_then(|ended| ended.report.addresses.as_ref()));
+        }
 
         let end = ended.map(|ended| (receiver_signal(ended), ended.timing.sent_in.unwrap_or_default()));
         let is_slow = |other: &InFlightAttempt| {

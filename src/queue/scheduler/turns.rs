@@ -3,6 +3,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, HashMap};
+use std::net::SocketAddr;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,6 +12,7 @@ use chrono::{DateTime, Utc};
 use postrider_actors::Delivery;
 
 use super::SchedulerPolicy;
+use super::extra_slots::{Addresses, BaseLoad, CountedRequest, PlannedBaseLoad};
 use super::lane::LaneAllowance;
 use super::positions::OwnerSweep;
 use super::receiver::ReceiverHealth;
@@ -30,6 +32,9 @@ const SLOTS_PER_SPARE: u32 = 128;
 const EXTENSION_SLOTS_DIVISOR: u32 = 2;
 /// An extension ends after this time without an attempt, even if deliveries wait, as during a hold.
 const UNUSED_EXTENSION_RETENTION: Duration = Duration::from_secs(1);
+/// The addresses of a receiver in line are forgotten after this time without an attempt, and those of an idle one at
+/// once. Outdated ones would give one server several shares.
+const ADDRESS_RETENTION: Duration = Duration::from_secs(30);
 /// How long a receiver's window and condition are kept after its last attempt. A failure must outlast the longest usual
 /// backoff.
 const IDLE_RECEIVER_RETENTION: Duration = Duration::from_secs(2 * 3600);
@@ -57,6 +62,7 @@ pub(super) struct SlotAllocator {
     /// Owners with no due delivery and no attempt. They are kept apart, so that allocation does not walk them.
     idle: HashMap<Arc<str>, OwnerEntry>,
     load: InFlightByCondition,
+    base_load: BaseLoad,
     /// The attempts in flight beyond the default window, summed over all owners.
     extended_load: u32,
     /// The other replicas that send in the channel.
@@ -72,6 +78,7 @@ struct OwnerEntry {
     waiting: Option<DueBacklog>,
     in_flight: u32,
     receiver: ReceiverHealth,
+    addresses: Addresses,
     /// The end of its last attempt.
     ended_at: Option<Instant>,
 }
@@ -105,7 +112,8 @@ impl OwnerEntry {
 /// Allocating slots.
 impl SlotAllocator {
     /// Decides each owner's share. The slots go out one by one, each to the owner with the fewest attempts in flight.
-    /// An owner's share is limited by its due deliveries, by its lane and by [`Self::has_room`].
+    /// An owner's share is limited by its due deliveries, by its lane, by [`Self::has_room`] and by
+    /// [`Self::has_base_slot`].
     pub(super) fn allocate(
         &self,
         preference: OwnerPreference,
@@ -122,6 +130,7 @@ impl SlotAllocator {
 
         let mut allocated = vec![0; eligible.len()];
         let mut load = self.load;
+        let mut base_load = self.base_load.plan();
         while slots > 0
             && let Some(Reverse((in_flight, rank, index))) = least_busy.pop()
         {
@@ -129,10 +138,13 @@ impl SlotAllocator {
             let has_more_due = allocated[index] < waiting.max_due;
             let lane_allows =
                 !waiting.is_paced || lanes.get(name).is_some_and(|lane| allocated[index] < lane.max_attempts);
-            if has_more_due && lane_allows && self.has_room(&owner.receiver, in_flight, &load) {
+            let has_room =
+                self.has_room(&owner.receiver, in_flight, &load) && self.has_base_slot(owner, in_flight, &base_load);
+            if has_more_due && lane_allows && has_room {
                 allocated[index] += 1;
                 slots -= 1;
                 load[owner.receiver.window.condition as usize] += 1;
+                base_load.add(&owner.addresses);
                 least_busy.push(Reverse((in_flight + 1, rank, index)));
             }
         }
@@ -150,28 +162,48 @@ impl SlotAllocator {
 
     /// Whether so many owners could begin at once that the line must not grow.
     fn has_too_many_waiting(&self, now: Instant) -> bool {
-        let unhindered = self.eligible_owners(now).filter(|(_, owner, waiting)| {
+        let is_unhindered = |(_, owner, waiting): &(_, &OwnerEntry, &DueBacklog)| {
             owner.receiver.window.condition == ReceiverCondition::Healthy && !waiting.is_paced
-        });
-        self.owners.len() > MAX_WAITING_OWNERS && unhindered.count() > MAX_WAITING_OWNERS
+        };
+        self.owners.len() > MAX_WAITING_OWNERS
+            && self.eligible_owners(now).filter(is_unhindered).count() > MAX_WAITING_OWNERS
     }
 
     /// Whether an owner with `in_flight` attempts may begin another: within its window, without taking the last free
     /// slots, and within the part of the slots that failing receivers share. Or else within its extension.
     fn has_room(&self, receiver: &ReceiverHealth, in_flight: u32, load: &InFlightByCondition) -> bool {
-        let SchedulerPolicy { is_adaptive, slots, .. } = self.policy;
+        let SchedulerPolicy { is_adaptive, slots, extra_slots, .. } = self.policy;
         let window = &receiver.window;
-        let free = slots.saturating_sub(load.iter().sum());
-        // The slots of extensions count as spares, so that an extension makes no other owner's share smaller.
-        let spares = free + self.extended_load;
-        let leaves_spares = in_flight < free && in_flight.saturating_mul((slots / SLOTS_PER_SPARE).max(1)) < spares;
 
         !is_adaptive
             || self.has_room_in_extension(receiver, in_flight, load.iter().sum())
             || (in_flight < window.size()
-                && (in_flight == 0 || leaves_spares || self.configured_max_in_flight().is_some())
+                && self.leaves_spares(in_flight, slots.saturating_add(extra_slots), load.iter().sum())
                 && (window.condition == ReceiverCondition::Healthy
                     || load[window.condition as usize] < slots.div_ceil(FAILING_SLOTS_DIVISOR)))
+    }
+
+    /// Whether the owner could begin that attempt too if the channel had only its base slots, and only the load of the
+    /// owner's server or that of the payloads.
+    fn has_base_slot(&self, owner: &OwnerEntry, in_flight: u32, base_load: &PlannedBaseLoad<'_>) -> bool {
+        let SchedulerPolicy { slots, extra_slots, .. } = self.policy;
+        if extra_slots == 0 {
+            return true;
+        }
+
+        // An extension has a stricter limit of its own.
+        let is_extended = in_flight >= DEFAULT_MAX_WINDOW_SIZE;
+        let busy = base_load.busy_slots(&owner.addresses);
+        busy < slots && (is_extended || self.leaves_spares(in_flight, slots, busy))
+    }
+
+    /// Whether enough of `slots` are free for an owner with `in_flight` attempts to take another.
+    fn leaves_spares(&self, in_flight: u32, slots: u32, busy: u32) -> bool {
+        let free = slots.saturating_sub(busy);
+        // The slots of extensions count as spares, so that an extension makes no other owner's share smaller.
+        let spares = free + self.extended_load;
+        let needed = in_flight.saturating_mul((slots / SLOTS_PER_SPARE).max(1));
+        in_flight == 0 || (in_flight < free && needed < spares) || self.configured_max_in_flight().is_some()
     }
 
     /// Whether an owner with a full window may begin another attempt, beside `load` attempts of all owners.
@@ -193,9 +225,12 @@ impl SlotAllocator {
 
     /// The owners that may begin an attempt now, unless their lanes object.
     fn eligible_owners(&self, now: Instant) -> impl Iterator<Item = (&Arc<str>, &OwnerEntry, &DueBacklog)> {
+        let base_load = self.base_load.plan();
         self.owners.iter().filter_map(move |(name, owner)| {
             let waiting = owner.waiting.as_ref().filter(|waiting| waiting.cooldown_until <= Some(now))?;
-            self.has_room(&owner.receiver, owner.in_flight, &self.load).then_some((name, owner, waiting))
+            let has_room = self.has_room(&owner.receiver, owner.in_flight, &self.load)
+                && self.has_base_slot(owner, owner.in_flight, &base_load);
+            has_room.then_some((name, owner, waiting))
         })
     }
 
@@ -255,8 +290,8 @@ impl SlotAllocator {
         rests.filter(|until| *until > now).map(|until| until - now).chain(self.sweep.time_until_next_step(now)).min()
     }
 
-    /// Whether other deliveries of the owner wait for a slot, its window has shrunk, or other owners need the slots of
-    /// its extension.
+    /// Whether other deliveries of the owner wait for a slot, its window has shrunk, other owners need the slots of its
+    /// extension, or its server has no slot left for them.
     pub(super) fn must_yield(&self, owner: &str) -> bool {
         let other_load = self.load.iter().sum::<u32>().saturating_sub(1);
         let is_over = |owner: &OwnerEntry| {
@@ -264,7 +299,12 @@ impl SlotAllocator {
                 && owner.in_flight > owner.receiver.window.size()
                 && !self.has_room_in_extension(&owner.receiver, owner.in_flight - 1, other_load)
         };
-        self.owners.get(owner).is_some_and(|owner| owner.waiting.is_some() || is_over(owner))
+        let is_at_full_server = |owner: &OwnerEntry| {
+            other_load >= self.policy.slots / 2 && !self.has_base_slot(owner, 0, &self.base_load.plan())
+        };
+        self.owners
+            .get(owner)
+            .is_some_and(|owner| owner.waiting.is_some() || is_over(owner) || is_at_full_server(owner))
     }
 }
 
@@ -341,12 +381,16 @@ impl SlotAllocator {
                 // The receiver may be scaled down before its next backlog.
                 owner.receiver.extension.end();
             }
+            if is_idle || (owner.in_flight == 0 && owner.ended_at.is_some_and(|at| at + ADDRESS_RETENTION <= now)) {
+                owner.addresses = None;
+            }
             _ = if is_idle { self.idle.insert(name, owner) } else { self.owners.insert(name, owner) };
         }
         self.idle.retain(|_, owner| {
             self.policy.is_adaptive && owner.ended_at.is_some_and(|at| at + IDLE_RECEIVER_RETENTION > now)
         });
         self.servers.forget_old_requests(now);
+        self.base_load.forget_idle_servers();
     }
 
     fn enqueue_owner(&mut self, found: &DueOwner, from: QueuePosition, max_due: u32) {
@@ -386,6 +430,33 @@ impl SlotAllocator {
         let at_start = owner.receiver.window.snapshot(owner.in_flight);
         self.load[at_start.condition as usize] += 1;
         Some(at_start)
+    }
+
+    /// Counts the request of an attempt that has begun, if the channel has extra slots.
+    pub(super) fn count_request(&mut self, owner: &str, delivery: &Delivery) -> Option<CountedRequest> {
+        let addresses = self.owners.get(owner).filter(|_| self.policy.extra_slots > 0)?.addresses.clone();
+        let request = CountedRequest { addresses, payload_bytes: delivery.payload.len() };
+        self.base_load.add(&request);
+        Some(request)
+    }
+
+    /// Ends a counted request, and learns from the addresses that it has `found`.
+    pub(super) fn end_request(&mut self, name: &str, request: &CountedRequest, found: Option<&Arc<[SocketAddr]>>) {
+        self.base_load.remove(request);
+        let Some(found) = found else { return };
+
+        match &request.addresses {
+            None => self.owners.get_mut(name).into_iter().for_each(|owner| owner.addresses = Some(Arc::clone(found))),
+            Some(counted) if found.iter().all(|address| counted.contains(address)) => {}
+            // The server may have moved, with all its receivers. Their next requests count everywhere. When those have
+            // ended, so have the requests that were counted at the old address.
+            Some(counted) if self.owners.get(name).is_some_and(|owner| owner.addresses.is_some()) => {
+                for owner in self.owners.values_mut() {
+                    owner.addresses.take_if(|known| known.iter().any(|address| counted.contains(address)));
+                }
+            }
+            Some(_) => {}
+        }
     }
 
     /// Whether windows can get an extension in this channel.
@@ -600,6 +671,70 @@ mod tests {
         assert!(!turns.must_yield("ann"));
         begin_attempts(&mut turns, "bob", 1);
         assert!(turns.must_yield("ann"));
+    }
+
+    fn allocator_with_extra_slots(owners: &[String], now: Instant) -> SlotAllocator {
+        let policy = SchedulerPolicy { slots: 768, extra_slots: 1280, is_adaptive: true, ..SchedulerPolicy::default() };
+        let mut turns = SlotAllocator::new(policy);
+        turns.add_due_owners(&Vec::from_iter(owners.iter().map(|owner| due_owner(owner))), None, false, now);
+        turns
+    }
+
+    /// Makes a whole request that finds the receiver at these ports.
+    fn find_at(turns: &mut SlotAllocator, owner: &str, ports: &[u16]) {
+        let request = turns.count_request(owner, &fake_lease(0, 0, 0).delivery).unwrap();
+        let found = ports.iter().map(|port| SocketAddr::from(([127, 0, 0, 1], *port))).collect();
+        turns.end_request(owner, &request, Some(&found));
+    }
+
+    /// Begins the attempts that claims would get, until none is left. Returns their number.
+    fn fill(turns: &mut SlotAllocator, payload_bytes: usize, now: Instant) -> u32 {
+        let delivery = Delivery { payload: "x".repeat(payload_bytes), ..fake_lease(0, 0, 0).delivery };
+        loop {
+            let free = 2048 - turns.load.iter().sum::<u32>();
+            let shares = turns.allocate(OwnerPreference::LongestWaiting, free as usize, &BTreeMap::new(), now);
+            if shares.is_empty() {
+                return 2048 - free;
+            }
+            for share in shares {
+                for _ in begin_attempts(turns, &share.owner, share.slots) {
+                    turns.count_request(&share.owner, &delivery);
+                }
+            }
+        }
+    }
+
+    fn many_owners() -> Vec<String> {
+        (0..2048).map(|nth| nth.to_string()).collect()
+    }
+
+    #[test]
+    fn extra_slots_are_only_for_small_payloads_to_known_and_different_servers() {
+        let (owners, now) = (many_owners(), Instant::now());
+        let attempts = |ports_of: fn(u16) -> Vec<u16>, payload_bytes| {
+            let mut turns = allocator_with_extra_slots(&owners, now);
+            for (nth, owner) in (0..).zip(&owners).filter(|(nth, _)| !ports_of(*nth).is_empty()) {
+                find_at(&mut turns, owner, &ports_of(nth));
+            }
+            fill(&mut turns, payload_bytes, now)
+        };
+
+        assert_eq!(attempts(|nth| vec![nth], 1024), 2048);
+        assert_eq!(attempts(|nth| vec![nth], 256 << 10), 768, "the largest payloads");
+        assert_eq!(attempts(|_| vec![], 1024), 768, "unknown addresses");
+        assert_eq!(attempts(|nth| vec![nth, 9000], 1024), 752, "each name also has one common address");
+    }
+
+    #[test]
+    fn a_server_that_moves_gets_no_share_for_its_old_address_and_another_for_its_new_one() {
+        let (owners, now) = (many_owners(), Instant::now());
+        let mut turns = allocator_with_extra_slots(&owners, now);
+        owners.iter().for_each(|owner| find_at(&mut turns, owner, &[1]));
+        for owner in &owners[..1000] {
+            find_at(&mut turns, owner, &[2]);
+            find_at(&mut turns, owner, &[2]);
+        }
+        assert_eq!(fill(&mut turns, 1024, now), 768);
     }
 
     #[test]

@@ -430,9 +430,9 @@ pub struct Settings {
     pub retry_statuses: Vec<u16>,
 
     /// Concurrency: the most attempts that each of a channel's two senders makes at a time. Default: webhook
-    /// 384, backchannel_logout 256, ssf_push 64, scim 32, email 16 with pipelining, announcement 2 to 9. email=32
-    /// changes that channel alone. Any number for email turns its pipelining off, and any number for announcement is a
-    /// fixed limit.
+    /// 1024 with at most 384 for one server, backchannel_logout 256, ssf_push 64, scim 32, email 16 with pipelining,
+    /// announcement 2 to 9. email=32 changes that channel alone. Any number for email turns its pipelining off, and any
+    /// number for announcement is a fixed limit.
     #[arg(long, env = "POSTRIDER_SLOTS_PER_SENDER", value_name = "[CHANNEL=]N", value_delimiter = ',',
           value_parser = parse_channel_number::<NonZeroUsize>)]
     #[arg(help_heading = TIMING_HEADING)]

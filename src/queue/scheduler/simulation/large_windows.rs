@@ -27,13 +27,22 @@ fn with_limit(requests: usize, excess: ExcessHandling) -> SimulatedReceiver {
     SimulatedReceiver { latency: SECOND * 3 / 4, concurrency_limit, ..SimulatedReceiver::default() }
 }
 
-fn empty_world(replicas: usize) -> World {
+pub(super) fn empty_world(replicas: usize) -> World {
     let max_age = SECOND * 3600;
-    World { seed: 1, replicas, slots: 768, max_age, receivers: Vec::new(), messages: Vec::new(), deaths: Vec::new() }
+    World {
+        seed: 1,
+        replicas,
+        slots: 768,
+        extra_slots: 1280,
+        max_age,
+        receivers: Vec::new(),
+        messages: Vec::new(),
+        deaths: Vec::new(),
+    }
 }
 
 /// Adds a receiver with a backlog, and returns its number.
-fn add_receiver(world: &mut World, receiver: SimulatedReceiver, at: Duration, backlog: usize) -> usize {
+pub(super) fn add_receiver(world: &mut World, receiver: SimulatedReceiver, at: Duration, backlog: usize) -> usize {
     let owner = world.receivers.len();
     world.receivers.push(receiver);
     world.record_backlog(owner, at, backlog, NEVER_DECLINED);
@@ -41,7 +50,7 @@ fn add_receiver(world: &mut World, receiver: SimulatedReceiver, at: Duration, ba
 }
 
 /// Adds a receiver that gets a message every 0.25 s, and returns its number.
-fn add_bystander(world: &mut World, receiver: SimulatedReceiver, seconds: u32) -> usize {
+pub(super) fn add_bystander(world: &mut World, receiver: SimulatedReceiver, seconds: u32) -> usize {
     let owner = add_receiver(world, receiver, Duration::ZERO, 0);
     for nth in 0..seconds * 4 {
         world.record_message(owner, SECOND * nth / 4, Duration::ZERO, NEVER_DECLINED, false);
@@ -50,7 +59,7 @@ fn add_bystander(world: &mut World, receiver: SimulatedReceiver, seconds: u32) -
 }
 
 /// The most of these attempts that were in flight together, and the first time of that.
-fn peak(sent: &[Vec<SentAttempt>]) -> (i32, Duration) {
+pub(super) fn peak(sent: &[Vec<SentAttempt>]) -> (i32, Duration) {
     let mut changes: Vec<_> = sent.iter().flatten().flat_map(|sent| [(sent.began, 1), (sent.ended, -1)]).collect();
     changes.sort();
 
@@ -66,7 +75,7 @@ fn peak(sent: &[Vec<SentAttempt>]) -> (i32, Duration) {
 }
 
 /// The longest time from recording to arrival among an owner's messages.
-fn longest_delay(world: &World, sent: &[Vec<SentAttempt>], owner: usize) -> Duration {
+pub(super) fn longest_delay(world: &World, sent: &[Vec<SentAttempt>], owner: usize) -> Duration {
     let delay = |id: usize| arrival_time(&sent[id]).unwrap() - world.messages[id].recorded;
     world.receivers[owner].messages.clone().map(delay).max().unwrap()
 }

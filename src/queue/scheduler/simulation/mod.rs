@@ -6,6 +6,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 mod large_windows;
+mod many_servers;
 mod plain;
 mod replicas;
 mod scorecard;

@@ -1,6 +1,7 @@
 //! Runs a world on a simulated clock. Each replica has a simulated claimer and senders, and a real scheduler.
 
 use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use postrider_actors::internal::WaitLimits;
@@ -80,6 +81,7 @@ fn new_scheduler(world: &World) -> Scheduler {
     let mut scheduler = Scheduler::new(SchedulerPolicy {
         max_age: Some(world.max_age),
         slots: world.slots,
+        extra_slots: world.extra_slots,
         is_adaptive: true,
         ..SchedulerPolicy::default()
     });
@@ -212,6 +214,7 @@ impl Simulation<'_> {
                 let was_sent =
                     self.world.was_sent(&self.world.messages[id], lease.attempt, self.table.now - took, outcome);
                 ended.report.was_sent = Some(was_sent);
+                ended.report.addresses = Some([self.address_of(self.world.messages[id].owner)].into());
                 if let (Some(InjectedDefect::EveryFailureIsTheReceivers), Verdict::Retry { reason, .. }) =
                     (self.defect, &mut ended.verdict)
                 {
@@ -220,6 +223,11 @@ impl Simulation<'_> {
                 self.store_outcome(replica, ended);
             }
         }
+    }
+
+    fn address_of(&self, owner: usize) -> SocketAddr {
+        let server = self.world.receivers[owner].shares_server_with.unwrap_or(owner);
+        SocketAddr::from((Ipv4Addr::LOCALHOST, server as u16))
     }
 
     /// The limits that a sender knows after an attempt that `took` so long.
@@ -254,7 +262,7 @@ impl Simulation<'_> {
 
     fn begin_claim_if_wanted(&mut self, index: usize) {
         let (now, replica) = (self.now(), &mut self.replicas[index]);
-        let slots = (self.world.slots as usize - replica.attempts.len()).min(100);
+        let slots = ((self.world.slots + self.world.extra_slots) as usize - replica.attempts.len()).min(100);
         if replica.claim.is_none()
             && slots > 0
             && let Some(search) = replica.next_search.take()

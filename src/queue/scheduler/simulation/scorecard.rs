@@ -65,6 +65,7 @@ impl Scenario {
                 seed: replicas as u64,
                 replicas,
                 slots: 768,
+                extra_slots: 1280,
                 max_age: SECOND * 3600,
                 receivers: vec![self.receiver.clone()],
                 messages: Vec::new(),

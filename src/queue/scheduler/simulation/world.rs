@@ -132,6 +132,7 @@ pub(super) struct World {
     pub(super) seed: u64,
     pub(super) replicas: usize,
     pub(super) slots: u32,
+    pub(super) extra_slots: u32,
     pub(super) max_age: Duration,
     pub(super) receivers: Vec<SimulatedReceiver>,
     pub(super) messages: Vec<SimulatedMessage>,
@@ -149,7 +150,9 @@ impl World {
             is_process: rng.one_in(2),
         };
         let deaths = (0..rng.pick(&[0, 0, 1, 3])).map(|_| death(rng)).collect();
-        let mut world = Self { seed, replicas, slots, max_age: MAX_AGE, receivers, messages: Vec::new(), deaths };
+        let extra_slots = if slots == 768 { 1280 } else { 0 };
+        let mut world =
+            Self { seed, replicas, slots, extra_slots, max_age: MAX_AGE, receivers, messages: Vec::new(), deaths };
         let with_backlog = rng.pick(&[0, 1, 1, 2]);
         for owner in 0..world.receivers.len() {
             let is_ordered = rng.one_in(6);
