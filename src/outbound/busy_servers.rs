@@ -4,15 +4,15 @@
 //! connection then waits behind an idle one until it times out. So a connection that has waited for a second asks that
 //! one other to its address is closed, whichever URL and client that belongs to.
 //!
-//! The server or this process may also be slow at handshakes. Closing all connections would make that worse, so each
-//! asks only once: a slow handshake then causes one more at most.
+//! The server or this process may also be slow at handshakes. Each close would then cause another slow handshake, without
+//! end. So a connection asks only once, and only if the server has accepted no other during that second.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::model::mutex::IgnorePoison;
 
@@ -22,6 +22,43 @@ const MAX_ACCEPT_WAIT: Duration = Duration::from_secs(1);
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 static WAITERS: Mutex<BTreeMap<SocketAddr, Waiters>> = Mutex::new(BTreeMap::new());
+/// For each server, the number of new connections, and when the last one got its answer.
+static OPENING: Mutex<BTreeMap<SocketAddr, (usize, Instant)>> = Mutex::new(BTreeMap::new());
+
+/// A new connection, until the server has answered it.
+struct OpeningConnection {
+    peer: SocketAddr,
+    began_at: Instant,
+}
+
+impl OpeningConnection {
+    fn new(peer: SocketAddr) -> Self {
+        let began_at = Instant::now();
+        let mut by_peer = OPENING.locked();
+        let (count, _) = by_peer.entry(peer).or_insert((0, began_at));
+        *count += 1;
+        Self { peer, began_at }
+    }
+
+    /// The time from which the server seems to have no free worker, unless it answers a new connection before.
+    fn stalls_at(&self) -> Instant {
+        let answered_at = OPENING.locked().get(&self.peer).map(|(_, at)| *at);
+        answered_at.map_or(self.began_at, |at| at.max(self.began_at)) + MAX_ACCEPT_WAIT
+    }
+
+    fn note_answer(&self) {
+        OPENING.locked().entry(self.peer).and_modify(|(_, at)| *at = Instant::now());
+    }
+}
+
+impl Drop for OpeningConnection {
+    fn drop(&mut self) {
+        let mut by_peer = OPENING.locked();
+        if let Some((count @ 2.., at)) = by_peer.remove(&self.peer) {
+            by_peer.insert(self.peer, (count - 1, at));
+        }
+    }
+}
 
 /// The connections that wait for one server. A close request belongs to none of them, because the server chooses
 /// which connection gets a freed worker.
@@ -56,9 +93,17 @@ impl Drop for WaitingConnection {
 
 /// Runs the `first_step` on a new connection to `peer` that needs the server's answer.
 pub(super) async fn wait_for_worker<T>(peer: SocketAddr, first_step: impl Future<Output = T>) -> T {
-    let mut first_step = std::pin::pin!(first_step);
-    if let Ok(result) = tokio::time::timeout(MAX_ACCEPT_WAIT, &mut first_step).await {
-        return result;
+    let opening = OpeningConnection::new(peer);
+    let mut first_step = std::pin::pin!(async {
+        let result = first_step.await;
+        opening.note_answer();
+        result
+    });
+
+    while Instant::now() < opening.stalls_at() {
+        if let Ok(result) = timeout_at(opening.stalls_at(), &mut first_step).await {
+            return result;
+        }
     }
 
     let _waiting = WaitingConnection::new(peer);
@@ -101,6 +146,21 @@ mod tests {
         // A connection that was served takes its request back.
         wait_for_worker(peer, sleep(MAX_ACCEPT_WAIT * 2)).await;
         assert!(!take_close_request(peer));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn no_connection_asks_for_a_close_while_its_server_keeps_accepting_others() {
+        let peer = SocketAddr::from(([127, 0, 0, 1], 4));
+        let checks = async {
+            for _ in 0..5 {
+                wait_for_worker(peer, sleep(MAX_ACCEPT_WAIT * 3 / 4)).await;
+                assert!(!take_close_request(peer));
+            }
+
+            sleep(MAX_ACCEPT_WAIT * 5 / 4).await;
+            assert!(take_close_request(peer));
+        };
+        wait_for_worker(peer, checks).await;
     }
 
     #[test]
