@@ -25,7 +25,7 @@ pub fn long_warm_up_of(language: Language) -> Duration {
     match language {
         // On a slow machine, Node.js needs far longer for its handshakes and its compiler.
         Language::Node => Duration::from_secs(12),
-        // Its pool starts the handshakes for all slots at once, and little arrives until they have ended.
+        // The Rust peer starts the handshakes for all slots at once, and sends little until they have ended.
         Language::Rust => Duration::from_secs(6),
     }
 }

@@ -4,8 +4,8 @@
 //! connection then waits behind an idle one until it times out. So a connection that has waited for a second asks that
 //! one other to its address is closed, whichever URL and client that belongs to.
 //!
-//! The server or this process may also be slow at handshakes. Each close would then cause another slow handshake, without
-//! end. So a connection asks only once, and only if the server has accepted no other during that second.
+//! The server or this process may also be slow at handshakes. Each close would then cause another slow handshake.
+//! So a connection asks only once, and only if the server has accepted no other during that second.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

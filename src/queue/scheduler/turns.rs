@@ -448,8 +448,8 @@ impl SlotAllocator {
         match &request.addresses {
             None => self.owners.get_mut(name).into_iter().for_each(|owner| owner.addresses = Some(Arc::clone(found))),
             Some(counted) if found.iter().all(|address| counted.contains(address)) => {}
-            // The server may have moved, with all its receivers. Their next requests count everywhere. When those have
-            // ended, so have the requests that were counted at the old address.
+            // The server may have moved, with all its receivers, so each receiver's next request counts at every
+            // server. When those requests have ended, so have the ones that were counted at the old address.
             Some(counted) if self.owners.get(name).is_some_and(|owner| owner.addresses.is_some()) => {
                 for owner in self.owners.values_mut() {
                     owner.addresses.take_if(|known| known.iter().any(|address| counted.contains(address)));
